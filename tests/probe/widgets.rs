@@ -1,12 +1,14 @@
 //! `parallax probe --widgets` against a server on the official MCP Apps SDK.
 
+mod hosts;
+
 use std::net::Ipv4Addr;
 
 use dial::AddressPolicy;
 use dial::internal::EgressProxy;
 use model::MonitorDefinition;
 use model::internal::{Usage, WidgetReport, WidgetState};
-use probe::internal::{Template, check_widgets};
+use probe::internal::{Template, WidgetUris, check_widgets};
 use serde_json::{Value, json};
 use support::Probe;
 use support::process::binary;
@@ -271,7 +273,7 @@ async fn widget_cannot_reach_a_forbidden_address() {
         &probe::Contact::default(),
         telemetry::clock::wall(),
     );
-    let report = check_widgets(&dialer, &job, &agent.cancel)
+    let report = check_widgets(&dialer, &job, &WidgetUris::new(), &agent.cancel)
         .await
         .widgets
         .unwrap();

@@ -2,6 +2,7 @@
 //!
 //! A check is a separate MCP session. It uses no slot and does not change the outcome of a probe.
 
+mod known_uris;
 mod state;
 
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use std::time::Instant;
 
 use model::internal::{Widget, WidgetReport, WidgetState};
 use model::{Class, Report};
-use probe::internal::WidgetCheck;
+use probe::internal::{WidgetCheck, WidgetUris};
 use prost::Message as _;
 use rpc::internal::v1;
 use rpc::limits::MAX_RECORD_BYTES;
@@ -66,6 +67,14 @@ impl WidgetChecks {
                 .any(|monitor| *monitor == item.monitor)
     }
 
+    /// Returns the URIs that hosts may have cached for a monitor's widgets.
+    pub(crate) fn known_uris(&self, monitor: &str, now: Instant) -> WidgetUris {
+        self.states
+            .get(monitor)
+            .map(|state| state.uris.recent(now))
+            .unwrap_or_default()
+    }
+
     /// Runs `check` in its own task.
     pub(crate) fn start(
         &mut self,
@@ -107,7 +116,12 @@ impl WidgetChecks {
     /// Stores the result of a check of the monitor's current generation.
     pub(crate) fn record(&mut self, done: FinishedCheck) {
         if let Some(state) = self.states.get_mut(&done.item.monitor) {
-            let WidgetCheck { widgets, session } = done.check;
+            let WidgetCheck {
+                widgets,
+                session,
+                working,
+            } = done.check;
+            state.uris.update(working, done.began);
             let report = widgets.or_else(|| failed_session(session.as_ref()?));
             state.handle_report(report, done.began);
         }
@@ -145,15 +159,15 @@ fn failed_session(session: &Report) -> Option<WidgetReport> {
         tool: "*".to_owned(),
         uri: "ui://*".to_owned(),
         state: WidgetState::Broken,
-        url: None,
         problem: format!(
             "a client that supports widgets cannot list the tools ({}); check the server's logs",
             reason.as_str()
         ),
         is_transient: true,
+        ..Widget::default()
     };
     Some(WidgetReport {
         items: vec![all],
-        omitted: 0,
+        ..WidgetReport::default()
     })
 }

@@ -54,10 +54,12 @@ pub fn has_ended_without_recovery(incident: &Incident, facts: &FactsByMonitor) -
         .iter()
         .map(|it| (it.until, is_ended_by_edit(it, facts)));
     let is_redefined = ends.max().is_some_and(|(_, is_edited)| is_edited)
-        || incident
-            .members
-            .iter()
-            .any(|it| it.reason.as_deref() == Some("new_baseline"));
+        || incident.members.iter().any(|member| {
+            matches!(
+                member.reason.as_deref(),
+                Some("new_baseline" | "check_expired")
+            )
+        });
     let is_automatic = !incident.drill && !incident.manual;
     incident.is_resolved()
         && is_automatic

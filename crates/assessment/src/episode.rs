@@ -10,6 +10,8 @@ pub enum Closure {
     NewBaseline,
     /// The monitor no longer makes the probe that failed.
     Edited,
+    /// The agents no longer read the previous URI of a widget.
+    Expired,
 }
 
 impl Closure {
@@ -26,13 +28,14 @@ impl Closure {
         match self {
             Self::NewBaseline => "new_baseline",
             Self::Edited => "edited",
+            Self::Expired => "check_expired",
         }
     }
 
     /// Reads a member's `reason`.
     #[must_use]
     pub fn from_code(code: Option<&str>) -> Option<Self> {
-        [Self::NewBaseline, Self::Edited]
+        [Self::NewBaseline, Self::Edited, Self::Expired]
             .into_iter()
             .find(|it| Some(it.code()) == code)
     }
@@ -45,6 +48,7 @@ impl Closure {
                 "the slower timing has become the usual one, or is no longer measured"
             }
             Self::Edited => "the monitor was edited, and its new probes succeed",
+            Self::Expired => "the previous widget is no longer checked",
         }
     }
 }

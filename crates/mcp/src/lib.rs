@@ -63,7 +63,7 @@ pub mod internal {
     pub use crate::sequence::reads::{Read, set_reads};
     pub use crate::sequence::start::{challenge_request, with_depth};
     pub use crate::sequence::widgets::{
-        WidgetBody, WidgetRead, WidgetResource, take_widgets, widget_uri,
+        WidgetBody, WidgetNaming, WidgetRead, WidgetResource, take_widgets, widget_uris,
     };
 }
 

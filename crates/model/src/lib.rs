@@ -107,7 +107,9 @@ pub mod internal {
         ResultPreview, has_assertion,
     };
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
-    pub use crate::widget::{MAX_WIDGETS, WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
+    pub use crate::widget::{
+        MAX_WIDGETS, RegionalWidgetFault, WIDGET_BROKEN, Widget, WidgetReport, WidgetState,
+    };
     pub use crate::words::{
         change, changed_tools, changes, class_name, failure, group_changes, hosted, next_step,
         phrase, phrase_of_code, region_name, verdict_name, with_status,

@@ -1,9 +1,12 @@
 //! The result of checking a server's widgets (MCP Apps).
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::Application;
 
 /// Maximum number of widgets that one check reads.
 pub const MAX_WIDGETS: usize = 16;
@@ -13,11 +16,12 @@ const MAX_JSON_BYTES: usize = 10 << 10;
 
 /// The state of a widget, from best to worst.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum WidgetState {
     /// The check found no fault.
+    #[default]
     Ok,
     /// A refusal, a limit or a fault of the prober prevented the check.
     Unchecked,
@@ -41,7 +45,7 @@ impl WidgetState {
 }
 
 /// One widget, with its worst fault.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Widget {
     /// The first tool, by name, that names the widget.
     pub tool: String,
@@ -52,12 +56,27 @@ pub struct Widget {
     /// The script or style sheet that has the problem, without user, query and fragment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// What is wrong, and how to fix it.
+    /// What is wrong, and how to fix it. If the state is `ok`, this is only a note.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub problem: String,
     /// Whether the fault may end by itself, as a timeout may.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_transient: bool,
+    /// Whether the tool named this URI before a deploy. Hosts with a cached tool list still read it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_previous: bool,
+    /// Whether the widget depends on the `openai/` keys or their media type, which other hosts ignore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_chatgpt_only: bool,
+    /// Whether the widget's only fault is that a required client cannot show it.
+    #[serde(skip)]
+    pub is_unsupported: bool,
+    /// Whether the fault is in the response of an origin other than the server's, such as a CDN.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_external: bool,
+    /// An opaque hash of the assets that the widget loads from other origins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_assets: Option<String>,
 }
 
 impl Widget {
@@ -70,8 +89,30 @@ impl Widget {
         } else {
             self.problem.as_str()
         };
-        format!("The widget of tool {} ({location}): {problem}", self.tool)
+        let kind = if self.is_previous {
+            "previous widget"
+        } else {
+            "widget"
+        };
+        let hosts = if self.is_chatgpt_only {
+            ", ChatGPT only"
+        } else {
+            ""
+        };
+        format!(
+            "The {kind} of tool {} ({location}{hosts}): {problem}",
+            self.tool
+        )
     }
+}
+
+/// A fault that at most half of the agents find.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RegionalWidgetFault {
+    /// The regions of those agents.
+    pub regions: Vec<String>,
+    /// The worst of the widgets that they report.
+    pub widget: Widget,
 }
 
 /// The widgets of a server.
@@ -82,6 +123,15 @@ pub struct WidgetReport {
     pub items: Vec<Widget>,
     /// The number of widgets beyond the limits, which are not listed.
     pub omitted: u32,
+    /// The version that the server reported during the check.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub server_version: String,
+    /// A fault that `items` does not show, because most agents do not find it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub regional: Option<RegionalWidgetFault>,
+    /// The regions of the monitor that have no current report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unchecked_regions: Vec<String>,
 }
 
 impl WidgetReport {
@@ -102,6 +152,28 @@ impl WidgetReport {
             .filter(|widget| widget.state == WidgetState::Broken)
     }
 
+    /// Marks the widgets as broken that one of the required `clients` cannot show.
+    #[must_use]
+    pub fn requiring(mut self, clients: &BTreeSet<Application>) -> Self {
+        if !clients.contains(&Application::Claude) {
+            return self;
+        }
+
+        for widget in &mut self.items {
+            if widget.is_chatgpt_only
+                && !widget.is_previous
+                && widget.state < WidgetState::Suspected
+            {
+                widget.state = WidgetState::Broken;
+                widget.url = None;
+                widget.is_unsupported = true;
+                widget.is_external = false;
+                "Claude cannot show it; use _meta.ui.resourceUri, _meta.ui.csp and the type text/html;profile=mcp-app".clone_into(&mut widget.problem);
+            }
+        }
+        self
+    }
+
     /// Escapes all text, and limits its length and the number of widgets. This is idempotent.
     #[must_use]
     pub fn bounded(mut self) -> Self {
@@ -110,7 +182,15 @@ impl WidgetReport {
             widget.uri = bounded_line(&widget.uri, 128);
             widget.url = widget.url.as_deref().map(|url| bounded_line(url, 160));
             widget.problem = bounded_line(&widget.problem, 160);
+            widget.external_assets = widget
+                .external_assets
+                .as_deref()
+                .map(|hash| bounded_line(hash, 16));
         }
+        self.server_version = bounded_line(&self.server_version, 128);
+        // Only the coordinator compares regions.
+        self.regional = None;
+        self.unchecked_regions.clear();
         self.retain_worst(MAX_WIDGETS);
         self
     }
@@ -137,7 +217,8 @@ impl WidgetReport {
     fn retain_worst(&mut self, count: usize) {
         let excess = u32::try_from(self.items.len().saturating_sub(count));
         self.omitted = self.omitted.saturating_add(excess.unwrap_or(u32::MAX));
-        self.items.sort_by_key(|widget| Reverse(widget.state));
+        self.items
+            .sort_by_key(|widget| (Reverse(widget.state), widget.is_previous));
         self.items.truncate(count);
         self.items.sort_by(|a, b| a.tool.cmp(&b.tool));
     }
@@ -165,11 +246,15 @@ mod tests {
                 state: WidgetState::Ok,
                 url: Some(text.clone()),
                 problem: text,
-                is_transient: false,
+                ..Widget::default()
             };
             let mut items = vec![widget; 20];
             items[19].state = WidgetState::Broken;
-            let report = WidgetReport { items, omitted: 0 }.bounded();
+            let report = WidgetReport {
+                items,
+                ..WidgetReport::default()
+            }
+            .bounded();
             assert_eq!(report.clone().bounded(), report);
             assert_eq!(report.omitted, 4);
             assert!(report.items[0].tool.len() <= 64);

@@ -28,6 +28,7 @@ pub(crate) enum Ending {
     Edited,
     Ignored,
     Approved,
+    CheckExpired,
 }
 
 /// Returns why a member that is no longer failing has not recovered.
@@ -104,14 +105,15 @@ impl Ending {
             {
                 Some(Closure::NewBaseline) => Self::NewBaseline,
                 Some(Closure::Edited) => Self::Edited,
+                Some(Closure::Expired) => Self::CheckExpired,
                 None => Self::Deleted,
             }
         }
     }
 
-    /// Returns the value that a thread stores. Earlier releases cannot read `new_baseline`, `edited`, `ignored` or `approved`.
+    /// Returns the value that a thread stores. Earlier releases cannot read the newer values.
     pub(crate) const fn stored(self) -> Self {
-        if matches!(self, Self::NewBaseline | Self::Edited) {
+        if matches!(self, Self::NewBaseline | Self::Edited | Self::CheckExpired) {
             Self::Recovered
         } else if matches!(self, Self::Ignored | Self::Approved) {
             Self::ClosedByUser
@@ -140,6 +142,7 @@ impl Ending {
             Self::Edited => Closure::Edited.text(),
             Self::Ignored => "the warning was ignored",
             Self::Approved => "Approved",
+            Self::CheckExpired => Closure::Expired.text(),
             Self::Paused => "the monitor was paused",
             Self::Deleted => "the monitor was deleted",
             Self::Moved => "the problem has moved to another incident",

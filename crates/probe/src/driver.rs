@@ -234,7 +234,7 @@ pub(crate) async fn run_check(
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Survey> {
-    let probed = collect_check(dialer, job, depth, cancel).await?;
+    let probed = collect_check(dialer, job, &[], depth, cancel).await?;
     Some(report::assemble(*probed, None).survey)
 }
 
@@ -242,6 +242,7 @@ pub(crate) async fn run_check(
 pub(crate) async fn collect_check(
     dialer: &Dialer,
     mut job: Job,
+    reads: &[Read],
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Box<Probed>> {
@@ -251,7 +252,7 @@ pub(crate) async fn collect_check(
             .ok()?;
     }
     let endpoint = endpoint(dialer, &job, &job.plan.url);
-    let probed = run_sequence(dialer, &job, &[], endpoint, Some(depth), cancel).await;
+    let probed = run_sequence(dialer, &job, reads, endpoint, Some(depth), cancel).await;
     Some(probed)
 }
 

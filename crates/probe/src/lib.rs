@@ -62,7 +62,7 @@ pub mod internal {
     pub use crate::results::CallResults;
     pub use crate::summary::check_naming_clients;
     pub use crate::template::{Template, TemplateError};
-    pub use crate::widgets::{WidgetCheck, check_widgets};
+    pub use crate::widgets::{WidgetCheck, WidgetUris, check_widgets};
 }
 
 pub use access::challenge;

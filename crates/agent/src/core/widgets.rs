@@ -45,7 +45,8 @@ impl Core {
         job.is_renewed = item.spec.is_renewed;
         let dialer = template.dialer(&self.dialer);
         let cancel = self.cancel.clone();
-        let check = Box::pin(async move { check_widgets(&dialer, &job, &cancel).await });
+        let known = self.widget_checks.known_uris(&item.monitor, at);
+        let check = Box::pin(async move { check_widgets(&dialer, &job, &known, &cancel).await });
         self.widget_checks.start(Arc::clone(item), check, at);
     }
 

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use model::internal::{WidgetReport, WidgetState};
 
+use super::known_uris::KnownUris;
+
 /// The time between checks while the widgets work and the server does not change.
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(3600);
 /// Minimum number of probes for each of the more frequent checks.
@@ -25,8 +27,9 @@ pub(super) struct State {
     version: String,
     deploy_mark: Option<u64>,
     deploy_window_end: Option<Instant>,
-    /// For each tool whose widget has a fault, the start of the first check that found it.
-    faults: BTreeMap<String, Instant>,
+    /// For each tool whose current or previous widget has a fault, the start of the first check that found it.
+    faults: BTreeMap<(String, bool), Instant>,
+    pub(super) uris: KnownUris,
     latest: Option<(WidgetReport, Instant)>,
 }
 
@@ -81,7 +84,8 @@ impl State {
         };
         let known = std::mem::take(&mut self.faults);
         for widget in &mut report.items {
-            let since = known.get(&widget.tool).copied();
+            let key = (widget.tool.clone(), widget.is_previous);
+            let since = known.get(&key).copied();
             let is_confirmed = match (widget.state, since) {
                 (WidgetState::Ok, _) | (WidgetState::Unchecked, None) => continue,
                 // Only a successful check ends a fault.
@@ -102,8 +106,7 @@ impl State {
             } else {
                 WidgetState::Suspected
             };
-            self.faults
-                .insert(widget.tool.clone(), since.unwrap_or(began));
+            self.faults.insert(key, since.unwrap_or(began));
         }
         self.latest = Some((report, began));
     }

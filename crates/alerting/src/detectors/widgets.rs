@@ -1,6 +1,6 @@
 //! Opens and ends the warning about a monitor's widgets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use assessment::internal::{Closure, Concern, names};
 use incident::internal::{Engine, Topic};
@@ -13,19 +13,21 @@ use crate::findings::warning;
 
 /// Maximum number of broken widgets that a warning describes.
 const MAX_DESCRIBED: usize = 3;
+/// How long a fault in some regions must last. During a rollout, the other agents find it in that time.
+const REGIONAL_DELAY: Ms = 5 * 60_000;
 
 /// What is known about a monitor's widgets.
 #[derive(Debug, Clone)]
 pub enum WidgetCheck {
     /// The current report.
-    Report(WidgetReport),
+    Report(Box<WidgetReport>),
     /// An edit of the monitor has ended the check.
     Off,
 }
 
-/// Remembers the tools that each warning names. They are not stored.
+/// Remembers the widgets that each warning names. They are not stored.
 #[derive(Debug, Default)]
-pub(super) struct WidgetDetector(BTreeMap<Subject, Vec<String>>);
+pub(super) struct WidgetDetector(BTreeMap<Subject, Vec<Widget>>);
 
 impl Detector for WidgetDetector {
     type Input = WidgetCheck;
@@ -47,7 +49,13 @@ impl Detector for WidgetDetector {
                     Detection::ending(engine, facts, subject, Some(Closure::Edited))
                 }
                 WidgetCheck::Report(report) => {
-                    let signal = self.signal(&subject, report, now);
+                    let mut signal = self.signal(&subject, report, now);
+                    if signal == Signal::Clear && awaits_region(engine, &subject, report) {
+                        signal = Signal::Unknown;
+                    }
+                    if signal == Signal::Clear && self.has_expired(&subject, report) {
+                        return Detection::ending(engine, facts, subject, Some(Closure::Expired));
+                    }
                     Some(Detection::new(engine, subject, signal, now))
                 }
             }
@@ -56,31 +64,82 @@ impl Detector for WidgetDetector {
     }
 }
 
+/// Returns whether a region that the open warning names has not yet found that the widget works.
+fn awaits_region(engine: &Engine, subject: &Subject, report: &WidgetReport) -> bool {
+    let suspecting = report.regional.iter().flat_map(|fault| &fault.regions);
+    engine.failing_details(subject).is_some_and(|details| {
+        suspecting
+            .chain(&report.unchecked_regions)
+            .any(|region| details.regions.contains(region))
+    })
+}
+
 impl WidgetDetector {
     fn signal(&mut self, subject: &Subject, report: &WidgetReport, now: Ms) -> Signal {
-        match report.worst() {
-            WidgetState::Ok => Signal::Clear,
-            WidgetState::Unchecked if self.has_recovered(subject, report) => Signal::Clear,
-            WidgetState::Unchecked | WidgetState::Suspected => Signal::Unknown,
-            WidgetState::Broken => {
-                let tools = Vec::from_iter(report.broken().map(|widget| widget.tool.clone()));
-                let headline = format!("has a broken widget in {}", names(&tools, "tools"));
-                self.0.insert(subject.clone(), tools);
-                let described = report.broken().take(MAX_DESCRIBED);
-                let summary = Vec::from_iter(described.map(Widget::sentence)).join(". ");
-                Signal::Failing(warning(WIDGET_BROKEN, headline, summary, now))
-            }
+        let regional = report.regional.as_ref();
+        let confirmed = regional.filter(|fault| fault.widget.state == WidgetState::Broken);
+        if report.worst() != WidgetState::Broken && confirmed.is_none() {
+            let is_sound = report.worst() == WidgetState::Ok
+                || report.worst() == WidgetState::Unchecked && self.has_recovered(subject, report);
+            return if is_sound {
+                Signal::Clear
+            } else {
+                Signal::Unknown
+            };
         }
+
+        let mut broken = Vec::from_iter(report.broken().cloned());
+        let is_regional = broken.is_empty();
+        broken.sort_by_key(|widget| widget.is_previous);
+        let mut sentences = Vec::from_iter(broken.iter().take(MAX_DESCRIBED).map(Widget::sentence));
+        let mut place = String::new();
+        if let Some(fault) = confirmed {
+            let regions = format!(", seen only from {}", names(&fault.regions, "regions"));
+            if is_regional {
+                sentences.push(fault.widget.sentence());
+                place = regions;
+            } else {
+                sentences.push(fault.widget.sentence() + &regions);
+            }
+            broken.push(fault.widget.clone());
+        }
+
+        let tools = Vec::from_iter(BTreeSet::from_iter(
+            broken.iter().map(|widget| widget.tool.clone()),
+        ));
+        let kind = if broken.iter().all(|widget| widget.is_previous) {
+            "previous widget"
+        } else {
+            "widget"
+        };
+        let headline = format!("has a broken {kind} in {}{place}", names(&tools, "tools"));
+        self.0.insert(subject.clone(), broken);
+
+        let mut condition = warning(WIDGET_BROKEN, headline, sentences.join(". "), now);
+        if is_regional && let Some(fault) = confirmed {
+            condition.delay = REGIONAL_DELAY;
+            condition.details.regions.clone_from(&fault.regions);
+        }
+        Signal::Failing(condition)
     }
 
     /// Returns whether each widget that the warning names is known to work or to be removed.
     fn has_recovered(&self, subject: &Subject, report: &WidgetReport) -> bool {
-        self.0.get(subject).is_some_and(|tools| {
+        self.0.get(subject).is_some_and(|broken| {
             let mut named = report
                 .items
                 .iter()
-                .filter(|widget| tools.contains(&widget.tool));
+                .filter(|widget| broken.iter().any(|known| known.tool == widget.tool));
             named.all(|widget| widget.state == WidgetState::Ok)
+        })
+    }
+
+    /// Returns whether the warning names only previous URIs that the agents no longer read.
+    fn has_expired(&self, subject: &Subject, report: &WidgetReport) -> bool {
+        self.0.get(subject).is_some_and(|broken| {
+            broken.iter().all(|known| {
+                known.is_previous && report.items.iter().all(|widget| widget.uri != known.uri)
+            })
         })
     }
 }
@@ -95,9 +154,7 @@ mod tests {
             tool: tool.to_owned(),
             uri: format!("ui://{tool}"),
             state,
-            url: None,
-            problem: String::new(),
-            is_transient: false,
+            ..Widget::default()
         };
         let mut broken = WidgetDetector::default();
         let mut signal = |state| {
@@ -107,7 +164,10 @@ mod tests {
             ];
             broken.signal(
                 &Topic::Monitor("docs", Concern::Widgets).subject(),
-                &WidgetReport { items, omitted: 0 },
+                &WidgetReport {
+                    items,
+                    ..WidgetReport::default()
+                },
                 0,
             )
         };

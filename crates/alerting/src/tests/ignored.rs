@@ -1,5 +1,7 @@
 //! The warnings that a monitor ignores.
 
+mod widgets;
+
 use std::ops::RangeInclusive;
 
 use api_types::Time;
@@ -13,7 +15,7 @@ use verdict::Evidence;
 use verdict::internal::{FindingList, RuleId};
 
 use super::*;
-use crate::internal::{Expiries, ExpiryCheck, NetworkState, ToolList};
+use crate::internal::{Expiries, ExpiryCheck, NetworkState, ToolList, WidgetCheck};
 
 const SCAN: Ms = 2000;
 const HOUR: Ms = 60 * MINUTE;
@@ -28,6 +30,7 @@ struct Docs {
     findings: FindingList,
     expiries: Option<Expiries>,
     tools: Option<ToolList>,
+    widgets: Option<WidgetCheck>,
 }
 
 impl Facts<()> for Docs {
@@ -112,6 +115,9 @@ impl World {
                 .extend(self.docs.expiries.map(|expiries| ("docs".into(), expiries)));
             if let Some(tools) = self.docs.tools.clone() {
                 findings.inputs.contracts.insert("docs".into(), tools);
+            }
+            if let Some(widgets) = self.docs.widgets.clone() {
+                findings.inputs.widgets.insert("docs".into(), widgets);
             }
             run(self.tracker.handle_scan(&self.docs, findings));
             self.tracker.handle_timeout(START - HOUR, self.docs.now());

@@ -20,6 +20,7 @@ mod tools;
 mod wait;
 mod widgets;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dial::Dialer;
@@ -212,6 +213,7 @@ pub(crate) struct Prober {
     extras: Extras,
     shown: Shown,
     checks_widgets: bool,
+    required_clients: BTreeSet<model::Application>,
     claude_rules: Option<claude::NetworkRules>,
     fail_on_degraded: bool,
 }
@@ -274,6 +276,7 @@ impl Prober {
             extras: template.extras,
             shown,
             checks_widgets: template.checks_widgets,
+            required_clients: definition.options.required_clients.clone(),
             claude_rules: claude::NetworkRules::of(&definition, &shared)?,
             fail_on_degraded: args.fail_on.is_some(),
         })
@@ -298,7 +301,14 @@ impl Prober {
         let widgets = if self.checks_widgets {
             let mut job = self.job();
             job.plan.known = known;
-            widgets::check(&self.dialer, &job, &mut report, cancel).await
+            widgets::check(
+                &self.dialer,
+                &job,
+                &self.required_clients,
+                &mut report,
+                cancel,
+            )
+            .await
         } else {
             None
         };

@@ -213,11 +213,17 @@ pub(super) async fn build(
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
         addresses: view.addresses,
         tool_latency: view.tool_latency,
-        widgets: summaries.widgets(monitor.id.as_str()),
+        widgets: widgets(state, monitor.id.as_str()),
         error_results: summaries.error_results(monitor.id.as_str()),
         ignore_warnings: options.ignore_warnings,
         ignore_tools: options.ignore_tools,
     })
+}
+
+fn widgets(state: &AppState, monitor: &str) -> Option<Box<WidgetReport>> {
+    let report = state.monitors.status.summaries().widgets(monitor)?;
+    let options = state.scheduling.assignments.options.get(monitor);
+    Some(Box::new(report.requiring(&options.required_clients)))
 }
 
 /// Returns the sentences that follow a verdict's explanation.

@@ -1,6 +1,6 @@
 //! Reads a monitor's probes and state for the core of its gate.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api_types::gate_evidence::Decision;
@@ -39,8 +39,14 @@ impl Deploys {
             cursor,
             ..
         } = progress;
+        let clients = self
+            .assigner
+            .assignments
+            .options
+            .get(monitor.as_str())
+            .required_clients;
         if watch.needs_baseline() {
-            self.read_baseline(monitor, watch).await?;
+            self.read_baseline(monitor, watch, &clients).await?;
         }
         let budgets = &self.assigner.budgets;
         let handle = |record: Stored<'_>| match record {
@@ -51,7 +57,7 @@ impl Deploys {
                 let (agent, took) = (&probe.from.agent, Duration::from_micros(probe.total_us));
                 watch.handle_probe(agent, probe.seq, probe.at_ms, &probe.outcome, took, now_ms);
                 if let Some((began, report)) = probe.widgets() {
-                    watch.handle_widgets(agent, began, &report);
+                    watch.handle_widgets(agent, began, &report.requiring(&clients));
                 } else if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
                     watch.discard_widgets(agent);
                 }
@@ -67,7 +73,12 @@ impl Deploys {
     ///
     /// Probes from gates that rolled back are skipped. There are enough of them to raise the p95,
     /// so a second attempt with the same slow version would be promoted.
-    async fn read_baseline(&self, gated: &MonitorId, watch: &mut Watch) -> Result<(), StoreError> {
+    async fn read_baseline(
+        &self,
+        gated: &MonitorId,
+        watch: &mut Watch,
+        clients: &BTreeSet<model::Application>,
+    ) -> Result<(), StoreError> {
         let monitor = watch.core.spec().baseline.as_ref().unwrap_or(gated);
         let history = self.history(monitor.as_str(), LONG_HISTORY, &[]).await?;
         let rolled_back = history
@@ -81,12 +92,12 @@ impl Deploys {
         let end = refusals.baseline_end(watch.deployed_ms);
         let earlier = end.saturating_sub(BASELINE_MS)..end.min(range.start);
         if !earlier.is_empty() {
-            let add = |probe: StoredProbe<'_>| add_to_baseline(&mut refusals, &probe);
+            let add = |probe: StoredProbe<'_>| add_to_baseline(&mut refusals, &probe, clients);
             probes::read(&self.store, monitor, earlier, add).await?;
         }
         let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
         let add = |probe: StoredProbe<'_>| {
-            add_to_baseline(&mut refusals, &probe);
+            add_to_baseline(&mut refusals, &probe, clients);
             if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. })
                 && !skipped.iter().any(|period| period.contains(&probe.at_ms))
             {
@@ -186,9 +197,13 @@ impl Deploys {
     }
 }
 
-fn add_to_baseline(usual: &mut UsualRefusals, probe: &StoredProbe<'_>) {
+fn add_to_baseline(
+    usual: &mut UsualRefusals,
+    probe: &StoredProbe<'_>,
+    clients: &BTreeSet<model::Application>,
+) {
     usual.add(&probe.from.agent, probe.at_ms, &probe.outcome);
-    if let Some((_, report)) = probe.widgets() {
-        usual.add_widgets(probe.at_ms, &report);
+    if let Some((began, report)) = probe.widgets() {
+        usual.add_widgets(probe.at_ms, began, &report.requiring(clients));
     }
 }

@@ -7,6 +7,7 @@ use alerting::internal::{Expiries, Inputs, NetworkState, ResultState, ToolList, 
 use assessment::internal::Concern;
 use incident::Subject;
 use incident::internal::Topic;
+use model::internal::WidgetReport;
 
 use super::Sources;
 use crate::status::summaries::{Row, Summaries};
@@ -58,9 +59,14 @@ impl Collector<'_> {
     fn widgets(&mut self, sources: &Sources) -> BTreeMap<String, WidgetCheck> {
         let assignments = &sources.assignments;
         let checked = BTreeSet::from_iter(assignments.options.names(|options| options.widgets));
+        let judged = |name: &str, report: WidgetReport| {
+            report.requiring(&assignments.options.get(name).required_clients)
+        };
         let broken = checked.iter().filter(|name| {
             let report = self.summaries.widgets(name);
-            report.is_some_and(|report| report.broken().next().is_some())
+            report.is_some_and(|report| {
+                report.regional.is_some() || judged(name, *report).broken().next().is_some()
+            })
         });
         let mut names = self.warned(|concern| concern == Concern::Widgets);
         names.extend(broken.map(|name| name.as_str().into()));
@@ -74,7 +80,7 @@ impl Collector<'_> {
             };
             match row.summary.widgets {
                 _ if !checked.contains(name) => Some(WidgetCheck::Off),
-                Some(report) => Some(WidgetCheck::Report(*report)),
+                Some(report) => Some(WidgetCheck::Report(Box::new(judged(name, *report)))),
                 None => is_only_login().then_some(WidgetCheck::Off),
             }
         })

@@ -107,9 +107,10 @@ impl UsualRefusals {
     }
 
     /// Counts the report on widgets in a probe that started at `started`, before the deploy.
-    pub fn add_widgets(&mut self, started: Ms, report: &WidgetReport) {
+    /// Its check `began` earlier.
+    pub fn add_widgets(&mut self, started: Ms, began: Ms, report: &WidgetReport) {
         if !self.skipped.iter().any(|period| period.contains(&started)) {
-            self.widgets.add(started, report);
+            self.widgets.add(started, began, report);
         }
     }
 

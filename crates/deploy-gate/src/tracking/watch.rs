@@ -176,6 +176,8 @@ impl Watch {
 
     /// Records an agent's check of the widgets, which began at `began`. Set the baseline first.
     pub fn handle_widgets(&mut self, agent: &str, began: Ms, report: &WidgetReport) {
+        self.widgets.update_former(began, report);
+
         let is_watched = self.core.armed_until.is_none_or(|until| began <= until);
         if !self.awaits_deploy && began >= self.core.warmup_until && is_watched {
             self.widgets.add(agent, began, report);

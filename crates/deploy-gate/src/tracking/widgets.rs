@@ -1,6 +1,6 @@
 //! Compares the agents' checks of a monitor's widgets with those before the deploy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::internal::{Widget, WidgetReport, WidgetState};
 use serde::{Deserialize, Serialize};
@@ -32,12 +32,19 @@ enum Severity {
 impl Severity {
     const fn of(widget: &Widget) -> Self {
         match widget.state {
+            // This must not excuse a later fault in the hosts that can show the widget.
+            _ if widget.is_unsupported => Self::Unchecked,
             WidgetState::Ok => Self::Ok,
             WidgetState::Unchecked => Self::Unchecked,
             WidgetState::Suspected | WidgetState::Broken if widget.is_transient => Self::Transient,
             WidgetState::Suspected | WidgetState::Broken => Self::Lasting,
         }
     }
+}
+
+/// Returns the widgets that the tools name. A rollback would only replace their URIs once more.
+fn current(report: &WidgetReport) -> impl Iterator<Item = &Widget> {
+    report.items.iter().filter(|widget| !widget.is_previous)
 }
 
 /// The reports of one minute.
@@ -50,17 +57,30 @@ struct Minute {
 
 /// The latest minutes with reports before a deploy.
 #[derive(Debug, Clone, Default)]
-pub(super) struct UsualWidgets(BTreeMap<Ms, Minute>);
+pub(super) struct UsualWidgets {
+    minutes: BTreeMap<Ms, Minute>,
+    /// The newest check, and when it began.
+    newest: Option<(Ms, WidgetReport)>,
+    /// The hashes of the external assets that have worked.
+    external_assets: BTreeSet<String>,
+}
 
 impl UsualWidgets {
-    pub(super) fn add(&mut self, started: Ms, report: &WidgetReport) {
-        let minute = self.0.entry(started / 60_000).or_default();
-        minute.reports += 1;
-        for widget in report
-            .items
-            .iter()
-            .filter(|widget| widget.state != WidgetState::Ok)
+    pub(super) fn add(&mut self, started: Ms, began: Ms, report: &WidgetReport) {
+        if self
+            .newest
+            .as_ref()
+            .is_none_or(|(newest, _)| *newest < began)
         {
+            self.newest = Some((began, report.clone()));
+        }
+        let working = current(report).filter(|widget| widget.state == WidgetState::Ok);
+        self.external_assets
+            .extend(working.filter_map(|widget| widget.external_assets.clone()));
+
+        let minute = self.minutes.entry(started / 60_000).or_default();
+        minute.reports += 1;
+        for widget in current(report).filter(|widget| widget.state != WidgetState::Ok) {
             for key in keys(widget) {
                 minute
                     .states
@@ -69,8 +89,8 @@ impl UsualWidgets {
                     .push(Severity::of(widget));
             }
         }
-        if self.0.len() > BASELINE_MINUTES {
-            self.0.pop_first();
+        if self.minutes.len() > BASELINE_MINUTES {
+            self.minutes.pop_first();
         }
     }
 }
@@ -89,6 +109,9 @@ struct Check {
     began: Ms,
     /// The worst of the widgets that are worse than before the deploy.
     regression: Option<Widget>,
+    /// Whether the former release has that fault too, so that a rollback would not repair it.
+    #[serde(default)]
+    is_shared: bool,
 }
 
 /// The checks since the warm-up of a gate.
@@ -98,21 +121,33 @@ pub(super) struct WidgetChecks {
     excused: BTreeMap<String, Severity>,
     /// The newest check of each agent.
     latest: BTreeMap<String, Check>,
+    /// The newest check of the server version that preceded the deploy, and when it began.
+    #[serde(default)]
+    former: Option<(Ms, WidgetReport)>,
+    /// The hashes of the external assets that worked before the deploy.
+    #[serde(default)]
+    external_assets: BTreeSet<String>,
 }
 
 impl WidgetChecks {
     pub(super) fn is_empty(&self) -> bool {
-        self.excused.is_empty() && self.latest.is_empty()
+        self.excused.is_empty() && self.latest.is_empty() && self.former.is_none()
     }
 
     /// Excuses the states that widgets had in most reports before the deploy, and still had in the last minute.
     pub(super) fn set_baseline(&mut self, usual: &UsualWidgets) {
-        let reports: usize = usual.0.values().map(|minute| minute.reports).sum();
-        let Some((_, last)) = usual.0.last_key_value() else {
+        self.former.clone_from(&usual.newest);
+        self.external_assets.clone_from(&usual.external_assets);
+
+        let reports: usize = usual.minutes.values().map(|minute| minute.reports).sum();
+        let Some((_, last)) = usual.minutes.last_key_value() else {
             return;
         };
         for (key, latest) in &last.states {
-            let minutes = usual.0.values().filter_map(|minute| minute.states.get(key));
+            let minutes = usual
+                .minutes
+                .values()
+                .filter_map(|minute| minute.states.get(key));
             let mut states = Vec::from_iter(minutes.flatten());
             states.sort_unstable();
             let median = states.into_iter().nth_back(reports / 2);
@@ -126,27 +161,78 @@ impl WidgetChecks {
         self.latest.remove(agent);
     }
 
-    fn is_regression(&self, widget: &Widget) -> bool {
-        let excused = keys(widget)
-            .into_iter()
-            .filter_map(|key| self.excused.get(&key).copied());
-        Severity::of(widget) > excused.max().unwrap_or(Severity::Ok)
+    /// Records a check if it still saw the former version, as one during the rollout can.
+    pub(super) fn update_former(&mut self, began: Ms, report: &WidgetReport) {
+        if let Some(former) = &mut self.former
+            && former.0 < began
+            && former.1.server_version == report.server_version
+            // A new URI that keeps the version is already a part of the new release.
+            && current(&former.1).map(|widget| &widget.uri).eq(current(report).map(|widget| &widget.uri))
+        {
+            *former = (began, report.clone());
+        }
+    }
+
+    /// Returns whether a widget of the server `version` is worse than before the deploy.
+    fn is_regression(&self, widget: &Widget, version: &str) -> bool {
+        // A tool can have a second widget for ChatGPT, whose fault does not excuse the first.
+        let mut former = self.former.iter().flat_map(|(_, report)| current(report));
+        let has_same_uri = former.any(|earlier| earlier.uri == widget.uri);
+        let [by_tool, by_uri] = keys(widget).map(|key| self.excused.get(&key).copied());
+        let usual = if has_same_uri {
+            by_uri
+        } else {
+            by_uri.max(by_tool)
+        };
+
+        // The version shows which release returned the resource, but not which one served an asset.
+        let is_inherited = widget.url.is_none() && self.former_version_had(widget, version);
+        Severity::of(widget) > usual.unwrap_or(Severity::Ok) && !is_inherited
+    }
+
+    /// Returns whether the latest check of the version before `version` found the same fault.
+    fn former_version_had(&self, widget: &Widget, version: &str) -> bool {
+        self.former.as_ref().is_some_and(|(_, report)| {
+            let is_same = |earlier: &Widget| {
+                earlier.tool == widget.tool
+                    && earlier.url == widget.url
+                    && Severity::of(earlier) >= Severity::of(widget)
+            };
+            !report.server_version.is_empty()
+                && !version.is_empty()
+                && report.server_version != version
+                && current(report).any(is_same)
+        })
+    }
+
+    /// Returns whether the former release loads the same failing asset.
+    fn is_shared_fault(&self, widget: &Widget, version: &str) -> bool {
+        let has_same_assets = widget
+            .external_assets
+            .as_ref()
+            .is_some_and(|hash| self.external_assets.contains(hash));
+        widget.is_external && has_same_assets || self.former_version_had(widget, version)
     }
 
     pub(super) fn add(&mut self, agent: &str, began: Ms, report: &WidgetReport) {
         if self
             .latest
             .get(agent)
-            .is_none_or(|known| known.began <= began)
+            .is_some_and(|known| known.began > began)
         {
-            let regressions = report
-                .items
-                .iter()
-                .filter(|widget| self.is_regression(widget));
-            let regression = regressions.max_by_key(|widget| widget.state).cloned();
-            self.latest
-                .insert(agent.to_owned(), Check { began, regression });
+            return;
         }
+
+        let is_shared = |widget: &Widget| self.is_shared_fault(widget, &report.server_version);
+        let worst = current(report)
+            .filter(|widget| self.is_regression(widget, &report.server_version))
+            .max_by_key(|widget| (!is_shared(widget), widget.state));
+        let check = Check {
+            began,
+            regression: worst.cloned(),
+            is_shared: worst.is_some_and(is_shared),
+        };
+        self.latest.insert(agent.to_owned(), check);
     }
 
     /// Returns what more than half of the `voters` find. `is_of_release` returns whether an agent's
@@ -166,14 +252,17 @@ impl WidgetChecks {
                 continue;
             }
             match &check.regression {
-                Some(widget) => regressions.push(widget),
+                Some(widget) => regressions.push((widget, check.is_shared)),
                 None => passed += 1,
             }
         }
         if 2 * passed > voters.len() {
             return Finding::Passed;
         }
-        let Some(worst) = regressions.iter().max_by_key(|widget| widget.state) else {
+        let Some((worst, is_shared)) = regressions
+            .iter()
+            .max_by_key(|(widget, is_shared)| (!is_shared, widget.state))
+        else {
             return Finding::Missing(
                 "Too few agents have checked the widgets of this release.".to_owned(),
             );
@@ -181,9 +270,13 @@ impl WidgetChecks {
         let sentence = worst.sentence();
         let broken = regressions
             .iter()
-            .filter(|widget| widget.state == WidgetState::Broken);
+            .filter(|(widget, is_shared)| widget.state == WidgetState::Broken && !is_shared);
         if 2 * broken.count() > voters.len() {
             Finding::Broken(format!("The deploy has broken a widget. {sentence}."))
+        } else if *is_shared {
+            Finding::Missing(format!(
+                "An asset fails that the previous release loads too, so the deploy may not be the cause. {sentence}."
+            ))
         } else {
             Finding::Missing(format!(
                 "Too few agents have found that the widgets work. {sentence}."

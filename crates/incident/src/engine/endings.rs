@@ -96,7 +96,9 @@ impl Engine {
                     facts.ended_by_edit = true;
                 }
             }
-            Closure::NewBaseline => it.worst.1.reason = Some(closure.code().to_owned()),
+            Closure::NewBaseline | Closure::Expired => {
+                it.worst.1.reason = Some(closure.code().to_owned())
+            }
         });
         self.edit(id, now, |_| {});
     }

@@ -37,7 +37,9 @@ impl Read {
         resources.chain(prompts).collect()
     }
 
-    pub(super) fn resource(uri: &str) -> Self {
+    /// Returns the request for one resource.
+    #[must_use]
+    pub fn resource(uri: &str) -> Self {
         let (name, secrets) = split_secrets(uri);
         Self {
             list: ListKind::Resources,

@@ -17,15 +17,32 @@ use crate::reply::Fault;
 /// A widget as the server returned it. All text is untrusted.
 #[derive(Debug)]
 pub struct WidgetResource {
-    /// The first tool, by name, that names the widget.
+    /// The first tool, by name, that names the widget. Empty for a previous URI.
     pub tool: String,
+    /// How the tools name the widget.
+    pub naming: WidgetNaming,
     /// The URI of the resource.
     pub uri: String,
     /// The result of `resources/read`.
     pub read: WidgetRead,
-    /// `_meta.ui.csp` of the content, or else of the entry in `resources/list`. It is null if the
+    /// `_meta.ui` of the content, or else of the entry in `resources/list`. It is null if the
     /// server declares none, and `None` if the list was needed but could not be read.
-    pub csp: Option<JsonText>,
+    pub ui: Option<JsonText>,
+    /// `_meta["openai/widgetCSP"]`, from the same places.
+    pub openai_csp: Option<JsonText>,
+}
+
+/// How tools name a widget. The order decides which widgets are read if there are too many.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WidgetNaming {
+    /// With the key of MCP Apps.
+    Standard,
+    /// Only with `openai/outputTemplate`.
+    OpenAi,
+    /// With `openai/outputTemplate`, beside a standard widget for other hosts.
+    OpenAiVariant,
+    /// No tool names it any longer.
+    Previous,
 }
 
 /// The result of reading a widget.
@@ -53,19 +70,30 @@ pub enum WidgetBody {
 #[derive(Debug, Default)]
 pub(super) struct Widgets {
     /// The first tool that names each URI, while the tools are being listed.
-    tools: BTreeMap<String, String>,
+    tools: BTreeMap<String, (WidgetNaming, String)>,
     /// `None` until the tool list is complete.
     resources: Option<Vec<WidgetResource>>,
     omitted: u32,
 }
 
-/// Returns the URI of the widget that a tool's definition names.
-#[must_use]
-pub fn widget_uri(tool: &Value) -> Option<&str> {
+/// Returns the URIs of the widgets that a tool's definition names.
+pub fn widget_uris(tool: &Value) -> impl Iterator<Item = (WidgetNaming, &str)> {
     let meta = &tool["_meta"];
-    meta["ui"]["resourceUri"]
+    let standard = meta["ui"]["resourceUri"]
         .as_str()
-        .or_else(|| meta["ui/resourceUri"].as_str())
+        .or_else(|| meta["ui/resourceUri"].as_str());
+    let openai = if standard.is_some() {
+        WidgetNaming::OpenAiVariant
+    } else {
+        WidgetNaming::OpenAi
+    };
+
+    [
+        (WidgetNaming::Standard, standard),
+        (openai, meta["openai/outputTemplate"].as_str()),
+    ]
+    .into_iter()
+    .filter_map(|(naming, uri)| Some((naming, uri?)))
 }
 
 /// Returns the widgets of a finished sequence, and the number of those beyond the limit. Returns
@@ -75,17 +103,26 @@ pub fn take_widgets(sequence: &mut Sequence) -> Option<(Vec<WidgetResource>, u32
     if !sequence.announced.resources || sequence.findings.lists.contains_key(&ListKind::Resources) {
         for resource in &mut resources {
             resource
-                .csp
+                .ui
                 .get_or_insert_with(|| JsonText::new(&Value::Null));
         }
     }
     Some((resources, sequence.widgets.omitted))
 }
 
-/// Returns the policy of a content or a list entry, or `None` if it has no `_meta.ui`.
-fn declared_csp(item: &Value) -> Option<JsonText> {
-    let ui = &item["_meta"]["ui"];
-    ui.is_object().then(|| JsonText::new(&ui["csp"]))
+impl WidgetResource {
+    /// Takes the metadata that is still missing from a content or a list entry.
+    fn add_metadata(&mut self, item: &Value) {
+        for (field, key) in [
+            (&mut self.ui, "ui"),
+            (&mut self.openai_csp, "openai/widgetCSP"),
+        ] {
+            let value = &item["_meta"][key];
+            if field.is_none() && value.is_object() {
+                *field = Some(JsonText::new(value));
+            }
+        }
+    }
 }
 
 impl Sequence {
@@ -95,31 +132,47 @@ impl Sequence {
             return;
         }
         for tool in page["tools"].as_array().into_iter().flatten() {
-            if let (Some(name), Some(uri)) = (tool["name"].as_str(), widget_uri(tool))
-                && self
+            let Some(name) = tool["name"].as_str() else {
+                continue;
+            };
+            for (naming, uri) in widget_uris(tool) {
+                let user = (naming, name.to_owned());
+                if self
                     .widgets
                     .tools
                     .get(uri)
-                    .is_none_or(|first| name < first.as_str())
-            {
-                self.widgets.tools.insert(uri.to_owned(), name.to_owned());
+                    .is_none_or(|first| user < *first)
+                {
+                    self.widgets.tools.insert(uri.to_owned(), user);
+                }
             }
         }
     }
 
-    /// Adds a request for each widget, once the tool list is complete.
+    /// Adds a request for each widget, once the tool list is complete. The reads that the driver
+    /// has set are the URIs of earlier checks.
     pub(super) fn plan_widget_reads(&mut self) {
         if self.depth != Depth::Widgets {
             return;
         }
+
+        let omitted = self.widgets.tools.len().saturating_sub(MAX_WIDGETS);
+        for read in std::mem::take(&mut self.reads) {
+            if let Some(uri) = read.params.get("uri").and_then(Value::as_str) {
+                self.widgets
+                    .tools
+                    .entry(uri.to_owned())
+                    .or_insert((WidgetNaming::Previous, String::new()));
+            }
+        }
+
         let mut named = Vec::from_iter(std::mem::take(&mut self.widgets.tools));
         named.sort_by(|a, b| a.1.cmp(&b.1));
-        let omitted = named.len().saturating_sub(MAX_WIDGETS);
         self.widgets.omitted = u32::try_from(omitted).unwrap_or(u32::MAX);
         let resources = self.widgets.resources.insert(Vec::new());
-        for (uri, tool) in named.into_iter().take(MAX_WIDGETS) {
+        for (uri, (naming, tool)) in named.into_iter().take(MAX_WIDGETS) {
             let mut read = WidgetRead::Unread;
-            if !uri.starts_with("ui://") {
+            if naming == WidgetNaming::Standard && !uri.starts_with("ui://") {
                 read = WidgetRead::WrongScheme;
             } else if uri.len() <= MAX_URL_BYTES {
                 self.reads.push(Read::resource(&uri));
@@ -128,7 +181,9 @@ impl Sequence {
                 tool,
                 uri,
                 read,
-                csp: None,
+                naming,
+                ui: None,
+                openai_csp: None,
             });
         }
     }
@@ -155,8 +210,8 @@ impl Sequence {
             WidgetBody::Blob(member("blob"))
         };
         widget.read = WidgetRead::Content(member("mimeType"), body);
-        widget.csp = declared_csp(content);
-        if widget.csp.is_none() {
+        widget.add_metadata(content);
+        if widget.ui.is_none() {
             self.plan.lists.insert(ListKind::Resources);
         }
     }
@@ -164,11 +219,11 @@ impl Sequence {
     /// Takes the policies that the contents lacked from a page of resources.
     pub(super) fn collect_widget_metadata(&mut self, page: &Value) {
         let widgets = self.widgets.resources.iter_mut().flatten();
-        for widget in widgets.filter(|widget| widget.csp.is_none()) {
+        for widget in widgets.filter(|widget| widget.ui.is_none()) {
             let mut entries = page["resources"].as_array().into_iter().flatten();
-            widget.csp = entries
-                .find(|entry| entry["uri"] == widget.uri)
-                .and_then(declared_csp);
+            if let Some(entry) = entries.find(|entry| entry["uri"] == widget.uri) {
+                widget.add_metadata(entry);
+            }
         }
     }
 

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use dial::internal::EgressProxy;
 use dial::{Alpn, Dialer, Origin};
-use http::header::{ACCEPT, USER_AGENT};
+use http::header::{ACCEPT, ORIGIN, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 use mcp::{ExchangeId, Head};
+use model::internal::WidgetState;
 use model::{Reason, TargetUrl};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -19,7 +20,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 use url::Url;
 
 use super::exposure::Exposure;
-use super::rules::{self, Fetched, Finding, Inspection, Policy};
+use super::finding::Finding;
+use super::html::Mode;
+use super::responses::{self, SANDBOX_ORIGIN};
+use super::rules::{self, Asset, Fetched, Inspection, Policy};
 use crate::exchange::{self, EventKind, EventSink};
 use crate::job::Job;
 use crate::link::Link;
@@ -77,40 +81,42 @@ impl Fetcher {
     pub(super) async fn fetch_all(
         self: Arc<Self>,
         widgets: &[Inspection],
-    ) -> Option<BTreeMap<Url, Fetched>> {
+    ) -> Option<BTreeMap<Asset, Fetched>> {
         let deadline = Instant::now() + TOTAL_TIMEOUT;
         let mut tasks = JoinSet::new();
-        for url in select_assets(widgets) {
-            let users = widgets.iter().filter(|widget| widget.assets.contains(&url));
+        for asset in select_assets(widgets) {
+            let users = widgets
+                .iter()
+                .filter(|widget| widget.assets.contains(&asset));
             let policies = users.map(|widget| Arc::clone(&widget.policy)).collect();
-            tasks.spawn(Arc::clone(&self).fetch(url, policies, deadline));
+            tasks.spawn(Arc::clone(&self).fetch(asset, policies, deadline));
         }
         let mut fetched = BTreeMap::new();
         while let Some(joined) = tasks.join_next().await {
-            let (url, result) = joined.ok()?;
-            fetched.insert(url, result);
+            let (asset, result) = joined.ok()?;
+            fetched.insert(asset, result);
         }
         Some(fetched)
     }
 
     async fn fetch(
         self: Arc<Self>,
-        url: Url,
+        asset: Asset,
         policies: Vec<Arc<Policy>>,
         deadline: Instant,
-    ) -> (Url, Fetched) {
+    ) -> (Asset, Fetched) {
         let mut redirects = Vec::new();
         let fetching = async {
             let _permit = self.permits.acquire().await;
             timeout(
                 ASSET_TIMEOUT,
-                Box::pin(self.follow(&url, policies, &mut redirects)),
+                Box::pin(self.follow(&asset, policies, &mut redirects)),
             )
             .await
         };
         let finding = match timeout_at(deadline, fetching).await {
             Ok(Ok(finding)) => finding,
-            Ok(Err(_)) => Some(rules::asset_failure(
+            Ok(Err(_)) => Some(responses::asset_failure(
                 Reason::HttpTimeoutHeaders,
                 self.exposure,
             )),
@@ -118,13 +124,13 @@ impl Fetcher {
                 "the check ran out of time; check why the assets are slow",
             )),
         };
-        (url, Fetched { redirects, finding })
+        (asset, Fetched { redirects, finding })
     }
 
     /// Requests an asset, and follows its redirects as long as one widget's policy allows them.
     async fn follow(
         &self,
-        asset: &Url,
+        asset: &Asset,
         mut policies: Vec<Arc<Policy>>,
         redirects: &mut Vec<Url>,
     ) -> Option<Finding> {
@@ -133,26 +139,30 @@ impl Fetcher {
                 "assets are not requested through a proxy; probe without --proxy",
             ));
         }
+
+        let mut note = None;
         for _ in 0..=MAX_REDIRECTS {
-            if self.requests.fetch_add(1, Ordering::Relaxed) >= MAX_REQUESTS {
-                return Some(Finding::over_limit());
-            }
-            let url = redirects.last().unwrap_or(asset);
-            let link = match self.link(url).await {
-                Ok(link) => link,
+            let url = redirects.last().unwrap_or(&asset.url);
+            let head = match self.get(url, asset.loading.mode).await {
+                Ok(head) => head,
                 Err(finding) => return Some(finding),
             };
-            let head = match self.request(link, url).await {
-                Ok(head) => head,
-                Err(reason) => return Some(rules::asset_failure(reason, self.exposure)),
-            };
+            if self.refuses_origin(url, asset.loading.mode, &head).await {
+                return Some(responses::allowlist_note());
+            }
+
             let location = head
                 .header("location")
                 .and_then(|text| rules::resolve(text, Some(url)));
             let (301..=303 | 307 | 308, Some(next)) = (head.status.as_u16(), location) else {
-                return rules::asset_response(&head);
+                return responses::asset_response(&head, asset.loading).or(note);
             };
-            if next == *asset || redirects.contains(&next) {
+            match responses::cross_origin(&head, asset.loading.mode) {
+                Some(finding) if finding.state != WidgetState::Ok => return Some(finding),
+                other => note = note.or(other),
+            }
+
+            if next == asset.url || redirects.contains(&next) {
                 return Some(Finding::broken(
                     "the asset redirects in a loop; correct the redirect",
                 ));
@@ -170,6 +180,27 @@ impl Fetcher {
         Some(Finding::unchecked(
             "the asset has more redirects than the check follows; use its final URL",
         ))
+    }
+
+    /// Returns whether an error is only the response of an allowlist to the check's invented origin.
+    async fn refuses_origin(&self, url: &Url, mode: Mode, head: &Head) -> bool {
+        mode != Mode::NoCors
+            && matches!(head.status.as_u16(), 403 | 500)
+            && Box::pin(self.get(url, Mode::NoCors))
+                .await
+                .is_ok_and(|plain| plain.is_success())
+    }
+
+    /// Requests one URL, within the check's budget.
+    async fn get(&self, url: &Url, mode: Mode) -> Result<Head, Finding> {
+        if self.requests.fetch_add(1, Ordering::Relaxed) >= MAX_REQUESTS {
+            return Err(Finding::over_limit());
+        }
+
+        let link = self.link(url).await?;
+        self.request(link, url, mode)
+            .await
+            .map_err(|reason| responses::asset_failure(reason, self.exposure))
     }
 
     async fn link(&self, url: &Url) -> Result<Link, Finding> {
@@ -205,14 +236,18 @@ impl Fetcher {
     }
 
     /// Sends one `GET`, and closes the connection once the response head has arrived.
-    async fn request(&self, link: Link, url: &Url) -> Result<Head, Reason> {
+    async fn request(&self, link: Link, url: &Url, mode: Mode) -> Result<Head, Reason> {
         let request = mcp::Request {
             method: Method::GET,
             url: url.clone(),
             headers: HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("*/*"))]),
             body: Vec::new(),
         };
-        let headers = HeaderMap::from_iter([(USER_AGENT, self.user_agent.clone())]);
+        let mut headers = HeaderMap::from_iter([(USER_AGENT, self.user_agent.clone())]);
+        if mode != Mode::NoCors {
+            headers.insert(ORIGIN, HeaderValue::from_static(SANDBOX_ORIGIN));
+        }
+
         let (sink, mut events) = mpsc::channel(EVENT_QUEUE);
         let sink = EventSink::new(ExchangeId::BESIDE, sink);
         let mut task = Box::pin(exchange::run(
@@ -237,16 +272,22 @@ impl Fetcher {
 }
 
 /// Returns the assets to request. Widgets take turns, so that one cannot use up the limit.
-fn select_assets(widgets: &[Inspection]) -> Vec<Url> {
-    let turns = (0..MAX_ASSETS).flat_map(|turn| {
-        widgets
-            .iter()
-            .filter_map(move |widget| widget.assets.get(turn))
+/// Previous widgets get the remainder.
+fn select_assets(widgets: &[Inspection]) -> Vec<Asset> {
+    let (previous, current): (Vec<_>, Vec<_>) =
+        widgets.iter().partition(|widget| widget.is_previous());
+    let turns = [&current, &previous].into_iter().flat_map(|group| {
+        (0..MAX_ASSETS).flat_map(move |turn| {
+            group
+                .iter()
+                .filter_map(move |widget| widget.assets.get(turn))
+        })
     });
+
     let mut assets = Vec::new();
-    for url in turns {
-        if assets.len() < MAX_ASSETS && !assets.contains(url) {
-            assets.push(url.clone());
+    for asset in turns {
+        if assets.len() < MAX_ASSETS && !assets.contains(asset) {
+            assets.push(asset.clone());
         }
     }
     assets

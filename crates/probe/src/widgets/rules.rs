@@ -1,65 +1,30 @@
 //! The rules that decide the state of a widget. This module performs no I/O.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD_NO_PAD;
-use mcp::Head;
-use mcp::internal::{JsonText, WIDGET_TYPE, WidgetBody, WidgetRead, WidgetResource};
-use model::internal::{Widget, WidgetState, phrase};
+use mcp::internal::{JsonText, WidgetNaming, WidgetResource};
+use model::internal::Widget;
 use model::target::MAX_URL_BYTES;
-use model::{Class, Reason};
-use url::Url;
+use serde_json::Value;
+use url::{Origin, Url};
 
 use super::csp::Sources;
+use super::document;
 use super::exposure::Exposure;
-use super::html::{self, Reference};
+use super::finding::{Finding, PRIVATE};
+use super::html::{self, Loading, Reference};
+use super::responses::CLAUDE_SANDBOXES;
 
 /// Maximum number of URLs that are examined in one widget.
 const MAX_REFERENCES: usize = 256;
-const PRIVATE: &str =
-    "users cannot reach the asset's address; build the widget with its public https URL";
 
-/// A fault, or the reason why something was not checked.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Finding {
-    state: WidgetState,
-    problem: String,
-    is_transient: bool,
-}
-
-impl Finding {
-    pub(super) fn broken(problem: impl Into<String>) -> Self {
-        Self {
-            state: WidgetState::Broken,
-            problem: problem.into(),
-            is_transient: false,
-        }
-    }
-
-    fn transient(problem: String) -> Self {
-        Self {
-            is_transient: true,
-            ..Self::broken(problem)
-        }
-    }
-
-    pub(super) fn unchecked(problem: impl Into<String>) -> Self {
-        Self {
-            state: WidgetState::Unchecked,
-            ..Self::broken(problem)
-        }
-    }
-
-    pub(super) fn over_limit() -> Self {
-        let problem =
-            "assets beyond the check's limits were not requested; bundle them into fewer files";
-        Self {
-            state: WidgetState::Ok,
-            ..Self::broken(problem)
-        }
-    }
+/// A script or style sheet, and how the widget loads it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Asset {
+    pub(super) url: Url,
+    pub(super) loading: Loading,
 }
 
 /// The result of requesting an asset.
@@ -75,10 +40,45 @@ pub(super) struct Fetched {
 pub(super) struct Policy {
     /// `None` if `resourceDomains` is unknown.
     sources: Option<Sources>,
+    /// The URLs that `<base>` may have. `None` allows any.
+    bases: Option<Sources>,
+    /// Whether the policy is that of `openai/widgetCSP`.
+    is_openai: bool,
     exposure: Exposure,
 }
 
 impl Policy {
+    /// Chooses the policy that the widget's hosts apply. `ui` is `None` if it could not be read.
+    fn new(
+        ui: Option<&Value>,
+        openai_csp: Option<&Value>,
+        has_openai_type: bool,
+        exposure: Exposure,
+    ) -> Self {
+        let csp = ui.map(|ui| &ui["csp"]);
+        let is_declared = csp.is_some_and(Value::is_object);
+        let openai = |sources| Self {
+            sources,
+            bases: None,
+            is_openai: true,
+            exposure,
+        };
+
+        match openai_csp {
+            Some(csp) if has_openai_type || !is_declared => {
+                openai(Sources::read(&csp["resource_domains"]))
+            }
+            // The default policy for this type is not published.
+            None if has_openai_type && !is_declared => openai(Sources::read(&Value::from(["*"]))),
+            Some(_) | None => Self {
+                sources: csp.and_then(|csp| Sources::read(&csp["resourceDomains"])),
+                bases: csp.and_then(|csp| Sources::read(&csp["baseUriDomains"])),
+                is_openai: false,
+                exposure,
+            },
+        }
+    }
+
     /// Returns the reason why `url` must not be requested, if there is one.
     pub(super) fn rejection(&self, url: &Url, is_redirect: bool) -> Option<Finding> {
         if self.exposure.excludes(url) {
@@ -95,9 +95,16 @@ impl Policy {
                 "the widget's policy could not be read; return _meta.ui.csp with the content, with at most 256 domains",
             ));
         };
-        let problem =
-            "the widget's policy blocks the asset; add its origin to _meta.ui.csp.resourceDomains";
-        (!sources.allows(url, is_redirect)).then(|| Finding::broken(problem))
+        let key = if self.is_openai {
+            "resource_domains in openai/widgetCSP"
+        } else {
+            "_meta.ui.csp.resourceDomains"
+        };
+        (!sources.allows(url, is_redirect)).then(|| {
+            Finding::broken(format!(
+                "the widget's policy blocks the asset; add its origin to {key}"
+            ))
+        })
     }
 }
 
@@ -107,67 +114,91 @@ pub(super) struct Inspection {
     widget: Widget,
     pub(super) policy: Arc<Policy>,
     /// The assets that the policy allows, with preloaded modules last.
-    pub(super) assets: Vec<Url>,
+    pub(super) assets: Vec<Asset>,
 }
 
 impl Inspection {
     /// Applies the rules that need no request.
     pub(super) fn new(resource: WidgetResource, exposure: Exposure) -> Self {
-        let WidgetResource {
-            tool,
-            uri,
-            read,
-            csp,
-        } = resource;
-        let csp = csp.as_ref().map(JsonText::parse);
-        let sources = |name: &str| Sources::read(&csp.as_ref()?[name]);
+        let naming = resource.naming;
+        let ui = resource.ui.as_ref().map(JsonText::parse);
+        let openai_csp = resource.openai_csp.as_ref().map(JsonText::parse);
+        let has_openai_type = document::has_openai_type(&resource.read);
         let mut inspection = Self {
             widget: Widget {
-                tool,
-                uri,
-                state: WidgetState::Ok,
-                url: None,
-                problem: String::new(),
-                is_transient: false,
+                tool: resource.tool,
+                uri: resource.uri,
+                is_previous: naming == WidgetNaming::Previous,
+                ..Widget::default()
             },
-            policy: Arc::new(Policy {
-                sources: sources("resourceDomains"),
+            policy: Arc::new(Policy::new(
+                ui.as_ref(),
+                openai_csp.as_ref(),
+                has_openai_type,
                 exposure,
-            }),
+            )),
             assets: Vec::new(),
         };
-        match document(read) {
-            Ok(html) => inspection.add_assets(&html, sources("baseUriDomains").as_ref()),
+
+        match document::html(resource.read, naming) {
+            Ok(html) => inspection.add_assets(&html),
             Err(finding) => inspection.record(finding, None),
+        }
+
+        let needs_openai_policy =
+            inspection.policy.is_openai && ui.is_some() && !inspection.assets.is_empty();
+        inspection.widget.is_chatgpt_only = match naming {
+            WidgetNaming::Standard => has_openai_type || needs_openai_policy,
+            WidgetNaming::OpenAi => true,
+            WidgetNaming::OpenAiVariant | WidgetNaming::Previous => false,
+        };
+
+        // Some servers send Claude another domain, so this is not a fault.
+        let domain = ui.as_ref().and_then(|ui| ui["domain"].as_str());
+        if naming == WidgetNaming::Standard
+            && domain.is_some_and(|domain| !domain.ends_with(CLAUDE_SANDBOXES))
+        {
+            let note = format!(
+                "Claude rejects this _meta.ui.domain; check that the server sends Claude a name that ends in {CLAUDE_SANDBOXES}, or none"
+            );
+            inspection.record(Finding::note(note), None);
         }
         inspection
     }
 
-    fn add_assets(&mut self, html: &str, bases: Option<&Sources>) {
+    pub(super) const fn is_previous(&self) -> bool {
+        self.widget.is_previous
+    }
+
+    fn add_assets(&mut self, html: &str) {
+        let policy = Arc::clone(&self.policy);
         let references = html::references(html, MAX_REFERENCES + 1);
         if references.len() > MAX_REFERENCES {
             self.record(Finding::over_limit(), None);
         }
         let is_usable = |url: &Url| {
             url.as_str().len() <= MAX_URL_BYTES
-                && bases.is_none_or(|bases| bases.allows(url, false))
+                && policy
+                    .bases
+                    .as_ref()
+                    .is_none_or(|bases| bases.allows(url, false))
         };
         let mut base = None;
         let mut preloads = Vec::new();
         for reference in references.into_iter().take(MAX_REFERENCES) {
             match reference {
                 Reference::Base(text) => base = resolve(&text, None).filter(is_usable),
-                Reference::Asset(text) | Reference::Preload(text) if text.is_empty() => {}
+                Reference::Asset(text, _) | Reference::Preload(text) if text.is_empty() => {}
                 Reference::Preload(text) => preloads.push((text, base.clone())),
-                Reference::Asset(text) => self.add_asset(&text, base.as_ref()),
+                Reference::Asset(text, loading) => self.add_asset(&text, loading, base.as_ref()),
             }
         }
         for (text, base) in preloads {
-            self.add_asset(&text, base.as_ref());
+            self.add_asset(&text, Loading::MODULE, base.as_ref());
         }
     }
 
-    fn add_asset(&mut self, text: &str, base: Option<&Url>) {
+    fn add_asset(&mut self, text: &str, loading: Loading, base: Option<&Url>) {
         let Some(url) = resolve(text, base) else {
             let problem = "the asset's URL is relative or invalid, and a widget has no origin; use an absolute URL, or inline the asset";
             let text = text.split(['?', '#']).next().unwrap_or_default();
@@ -187,7 +218,7 @@ impl Inspection {
         }
         match self.policy.rejection(&url, false) {
             Some(finding) => self.record(finding, Some(url.as_str())),
-            None => self.assets.push(url),
+            None => self.assets.push(Asset { url, loading }),
         }
     }
 
@@ -200,6 +231,7 @@ impl Inspection {
             widget.state = finding.state;
             widget.problem = finding.problem;
             widget.is_transient = finding.is_transient;
+            widget.is_external = finding.is_external;
             widget.url = url
                 .and_then(|url| url.split(['?', '#']).next())
                 .map(str::to_owned);
@@ -207,14 +239,25 @@ impl Inspection {
     }
 
     /// Adds the results of the requests, and returns the widget.
-    pub(super) fn finish(mut self, fetched: &BTreeMap<Url, Fetched>) -> Widget {
-        let mut results = self.assets.iter().filter_map(|url| fetched.get(url));
+    pub(super) fn finish(mut self, fetched: &BTreeMap<Asset, Fetched>, server: &Origin) -> Widget {
+        let external = Vec::from_iter(
+            self.assets
+                .iter()
+                .filter(|asset| asset.url.origin() != *server),
+        );
+        if !external.is_empty() {
+            let mut hasher = DefaultHasher::new();
+            external.hash(&mut hasher);
+            self.widget.external_assets = Some(format!("{:016x}", hasher.finish()));
+        }
+
+        let mut results = self.assets.iter().filter_map(|asset| fetched.get(asset));
         let is_over_limit = |result: &Fetched| result.finding == Some(Finding::over_limit());
         if !self.assets.is_empty() && results.all(is_over_limit) {
             self.record(Finding::unchecked(Finding::over_limit().problem), None);
         }
-        for url in std::mem::take(&mut self.assets) {
-            let Some(result) = fetched.get(&url) else {
+        for asset in std::mem::take(&mut self.assets) {
+            let Some(result) = fetched.get(&asset) else {
                 self.record(Finding::over_limit(), None);
                 continue;
             };
@@ -226,7 +269,14 @@ impl Inspection {
                 finding.problem.insert_str(0, "after a redirect, ");
                 self.record(finding, Some(to.as_str()));
             } else if let Some(finding) = &result.finding {
-                self.record(finding.clone(), Some(url.as_str()));
+                let is_external = asset.url.origin() != *server;
+                self.record(
+                    Finding {
+                        is_external,
+                        ..finding.clone()
+                    },
+                    Some(asset.url.as_str()),
+                );
             }
         }
         self.widget
@@ -247,131 +297,10 @@ pub(super) fn resolve(text: &str, base: Option<&Url>) -> Option<Url> {
     Some(url)
 }
 
-/// Returns the HTML of a widget.
-fn document(read: WidgetRead) -> Result<String, Finding> {
-    let (media_type, body) = match read {
-        WidgetRead::Content(media_type, body) => (media_type, body),
-        WidgetRead::Failed(reason, status) => return Err(failed_read(reason, status)),
-        WidgetRead::WrongScheme => {
-            return Err(Finding::broken(
-                "the URI does not start with ui://; correct the tool's _meta.ui.resourceUri",
-            ));
-        }
-        WidgetRead::Unread => {
-            return Err(Finding::unchecked(
-                "the session ended or reached a limit before the widget was read; check the other widgets and the total timeout",
-            ));
-        }
-    };
-    if !media_type
-        .replace(' ', "")
-        .eq_ignore_ascii_case(WIDGET_TYPE)
-    {
-        return Err(Finding::broken(format!(
-            "the resource has the wrong type; set its mimeType to {WIDGET_TYPE}"
-        )));
-    }
-    let html = match body {
-        WidgetBody::Text(text) => text,
-        WidgetBody::Blob(mut blob) => {
-            // Browsers decode Base64 with white space, and without padding.
-            blob.retain(|character| !character.is_ascii_whitespace());
-            let Ok(bytes) = STANDARD_NO_PAD.decode(blob.trim_end_matches('=')) else {
-                return Err(Finding::broken(
-                    "the resource's blob is not Base64; return the HTML as text",
-                ));
-            };
-            String::from_utf8_lossy(&bytes).into_owned()
-        }
-    };
-    if html.trim().is_empty() {
-        return Err(Finding::broken(
-            "the resource is empty; include the built HTML in the deploy",
-        ));
-    }
-    Ok(html)
-}
-
-fn failed_read(reason: Reason, status: Option<u16>) -> Finding {
-    let cause = phrase(reason, status);
-    let is_transient = reason.is_timeout()
-        || reason.class() == Class::Network
-        || matches!(status, Some(408 | 500..))
-        || matches!(
-            reason,
-            Reason::HttpConnClosed | Reason::HttpProtocol | Reason::McpSseNoResponse
-        );
-    if matches!(reason.class(), Class::Ours | Class::Refused)
-        || matches!(reason, Reason::HttpBodyTooLarge | Reason::McpSessionLost)
-    {
-        Finding::unchecked(format!(
-            "the resource was not read: {cause}; check the probe's access and size limits"
-        ))
-    } else if is_transient {
-        Finding::transient(format!(
-            "reading the resource failed: {cause}; check the server's log"
-        ))
-    } else {
-        Finding::broken(format!(
-            "reading the resource failed: {cause}; register it under this URI and deploy its HTML"
-        ))
-    }
-}
-
-/// Evaluates the final response for an asset.
-pub(super) fn asset_response(head: &Head) -> Option<Finding> {
-    let status = head.status.as_u16();
-    let problem = |fix: &str| format!("the asset returns HTTP {status}; {fix}");
-    if status == 429 || head.headers.contains_key("cf-mitigated") {
-        return Some(Finding::unchecked(problem(
-            "exempt the probe from the rate limit or bot filter",
-        )));
-    }
-    match status {
-        200..300 if head.media_type().as_deref() == Some("text/html") => Some(Finding::broken(
-            "the asset returns an HTML page; deploy the file, or correct its URL",
-        )),
-        200..300 => None,
-        408 | 500.. => Some(Finding::transient(problem(
-            "check the server or CDN that hosts it",
-        ))),
-        _ => Some(Finding::broken(problem(
-            "deploy the file and make it public, or correct its URL",
-        ))),
-    }
-}
-
-/// Evaluates a request for an asset that got no response.
-pub(super) fn asset_failure(reason: Reason, exposure: Exposure) -> Finding {
-    let cause = phrase(reason, None);
-    let problem = |fix: &str| format!("the asset does not load: {cause}; {fix}");
-    if reason == Reason::DnsBlockedAddr && exposure == Exposure::Public {
-        Finding::broken(PRIVATE)
-    } else if reason == Reason::DnsNoData {
-        Finding::unchecked(
-            "the asset's host has no address of the probe's family; probe over both IPv4 and IPv6",
-        )
-    } else if matches!(reason.class(), Class::Ours | Class::Refused) {
-        Finding::unchecked(format!(
-            "the asset was not checked: {cause}; probe from a host that may reach it"
-        ))
-    } else if reason == Reason::DnsNxdomain {
-        Finding::broken(problem("correct its URL or its DNS record"))
-    } else if matches!(
-        reason,
-        Reason::TlsCertExpired
-            | Reason::TlsCertNotYetValid
-            | Reason::TlsCertName
-            | Reason::TlsCertUntrusted
-    ) {
-        Finding::broken(problem("replace the certificate of its host"))
-    } else {
-        Finding::transient(problem("check the server or CDN that hosts it"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use mcp::internal::{WidgetBody, WidgetRead};
+    use model::internal::WidgetState;
     use serde_json::json;
 
     use super::*;
@@ -384,8 +313,10 @@ mod tests {
                 "Text/HTML; profile=mcp-app".to_owned(),
                 WidgetBody::Text(html.to_owned()),
             ),
-            csp: Some(JsonText::new(
-                &json!({ "resourceDomains": ["*"], "baseUriDomains": ["a.example"] }),
+            naming: WidgetNaming::Standard,
+            openai_csp: None,
+            ui: Some(JsonText::new(
+                &json!({ "csp": { "resourceDomains": ["*"], "baseUriDomains": ["a.example"] } }),
             )),
         };
         Inspection::new(resource, Exposure::Public)
@@ -415,27 +346,9 @@ mod tests {
             ))
         };
         assert_eq!(
-            with_base("a.example").assets[0].as_str(),
+            with_base("a.example").assets[0].url.as_str(),
             "https://a.example/v1/a.css"
         );
         assert_eq!(with_base("b.example").widget.state, WidgetState::Broken);
-    }
-
-    #[test]
-    fn network_failures_are_lasting_transient_or_unchecked() {
-        for (reason, state, is_transient) in [
-            (Reason::DnsBlockedAddr, WidgetState::Broken, false),
-            (Reason::DnsNxdomain, WidgetState::Broken, false),
-            (Reason::TlsCertName, WidgetState::Broken, false),
-            (Reason::HttpTimeoutHeaders, WidgetState::Broken, true),
-            (Reason::ProxyFailed, WidgetState::Unchecked, false),
-        ] {
-            let found = asset_failure(reason, Exposure::Public);
-            assert_eq!(
-                (found.state, found.is_transient),
-                (state, is_transient),
-                "{reason}"
-            );
-        }
     }
 }

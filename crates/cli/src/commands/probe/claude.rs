@@ -36,6 +36,8 @@ enum Problem {
         "the host has no public address, so Claude Code can use it but Claude's connectors cannot"
     )]
     Private,
+    #[error("Claude's connectors need https; serve the endpoint over TLS")]
+    PlainHttp,
     #[error("the network rules of Claude's connectors were not checked, because {0}")]
     Unchecked(&'static str),
 }
@@ -80,7 +82,12 @@ impl NetworkRules {
         let host = job.plan.url.as_url().host_str().unwrap_or_default();
         let facts = timeout(job.plan.step_timeout, dns_facts(&self.dialer, host)).await;
         check_records(&facts.ok().flatten().ok_or(UNRESOLVED)?)?;
-        self.check_ipv4(job, &endpoint).await
+        self.check_ipv4(job, &endpoint).await?;
+
+        if job.plan.url.as_url().scheme() == "http" {
+            return Err(Problem::PlainHttp);
+        }
+        Ok(())
     }
 
     /// Opens one connection over IPv4, including the TLS handshake.
@@ -136,6 +143,8 @@ fn record(report: &mut Report, problem: &Problem, chosen: Option<Severity>) {
         Problem::Ipv4Broken(reason, _) if report.outcome.reason() == Some(*reason) => return,
         Problem::Ipv4Broken(_, phase) => (violated, *phase),
         Problem::NoIpv4 | Problem::Mixed(_) => (violated, Phase::Dns),
+        // The source is not Claude's own manual, so only the user can make this fail.
+        Problem::PlainHttp => (chosen.unwrap_or(Severity::Note), Phase::Connect),
         Problem::Private | Problem::Unchecked(_) => (Severity::Note, Phase::Dns),
     };
     let (reason, mut detail) = (Reason::CheckViolated, problem.to_string());

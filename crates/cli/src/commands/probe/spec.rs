@@ -69,7 +69,14 @@ pub(crate) async fn try_monitor(
     }
     if template.checks_widgets {
         let cancel = CancellationToken::new();
-        super::widgets::check(&template.dialer(&dialer), &job, &mut report, &cancel).await;
+        super::widgets::check(
+            &template.dialer(&dialer),
+            &job,
+            &definition.options.required_clients,
+            &mut report,
+            &cancel,
+        )
+        .await;
     }
     Ok(Trial {
         report,

@@ -1,13 +1,15 @@
 //! `--widgets`: checks the server's widgets after a successful probe.
 
+use std::collections::BTreeSet;
+
 use dial::Dialer;
 use mcp::Listing;
-use mcp::internal::widget_uri;
+use mcp::internal::widget_uris;
 use model::internal::login::is_only_login;
 use model::internal::{Widget, WidgetReport};
-use model::{CheckId, Outcome, Reason, Report, Severity};
+use model::{Application, CheckId, Outcome, Reason, Report, Severity};
 use probe::Job;
-use probe::internal::check_widgets;
+use probe::internal::{WidgetUris, check_widgets};
 use tokio_util::sync::CancellationToken;
 
 use super::baseline::record_violation;
@@ -20,20 +22,25 @@ pub(super) fn are_named(listing: Option<&Listing>) -> bool {
     let Some(Listing::Whole { tools, .. }) = listing else {
         return false;
     };
-    tools.iter().any(|tool| widget_uri(tool).is_some())
+    tools.iter().any(|tool| widget_uris(tool).next().is_some())
 }
 
 /// Checks the widgets. Degrades the report if one is broken, or if they cannot be listed.
 pub(super) async fn check(
     dialer: &Dialer,
     job: &Job,
+    required_clients: &BTreeSet<Application>,
     report: &mut Report,
     cancel: &CancellationToken,
 ) -> Option<WidgetReport> {
     if !matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) || is_only_login(report) {
         return None;
     }
-    let checked = Box::pin(check_widgets(dialer, job, cancel)).await;
+    let mut checked = Box::pin(check_widgets(dialer, job, &WidgetUris::new(), cancel)).await;
+    checked.widgets = checked
+        .widgets
+        .map(|widgets| widgets.requiring(required_clients));
+
     let detail = match (&checked.widgets, &checked.session) {
         (Some(widgets), _) => widgets.broken().next().map(Widget::sentence),
         (None, _) if cancel.is_cancelled() => {

@@ -47,13 +47,34 @@ impl State {
         // Without a current result, the certificate may have been renewed unseen.
         let views = evaluator.regions(&self.mesh, self.latest);
         let current = views.iter().filter(|it| it.state != RegionState::Unknown);
-        let regions = current.filter_map(|view| entry.regions.get(view.region.as_str()));
-        let probes = regions.clone().flat_map(|region| region.probes.iter());
-        let reports = probes.map(|probe| (probe.observed, probe.widgets.as_deref()));
-        summary.widgets = widgets::majority(reports, evaluator.policy().interval)
-            .cloned()
-            .map(Box::new);
-        for region in regions {
+        let regions = current.filter_map(|view| {
+            Some((
+                view.region.as_str(),
+                entry.regions.get(view.region.as_str())?,
+            ))
+        });
+        let reports = regions.clone().flat_map(|(name, region)| {
+            region
+                .probes
+                .iter()
+                .map(move |probe| (name, probe.observed, probe.widgets.as_deref()))
+        });
+        summary.widgets =
+            widgets::combine(reports.clone(), evaluator.policy().interval).map(Box::new);
+        if let Some(widgets) = &mut summary.widgets {
+            let has_report = |region: &str| {
+                reports
+                    .clone()
+                    .any(|(name, _, report)| name == region && report.is_some())
+            };
+            widgets.unchecked_regions = views
+                .iter()
+                .map(|view| view.region.clone())
+                .filter(|region| !has_report(region))
+                .collect();
+        }
+
+        for (_, region) in regions {
             // Agents omit an unchanged responder, so a short replay may not have restored it.
             summary.is_probed |= region.probes.iter().any(|probe| probe.responder.is_some());
             let expiry = region.certificate_expires_at().map(|at| at.as_second());

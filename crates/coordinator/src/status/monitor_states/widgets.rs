@@ -1,29 +1,64 @@
 //! Chooses the report on a monitor's widgets that represents its agents.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use model::internal::{WidgetReport, WidgetState};
+use model::internal::{RegionalWidgetFault, Widget, WidgetReport, WidgetState};
 use verdict::Ms;
 
 /// A probe is ignored if it is more than this many intervals older than the newest.
 const MAX_AGE_INTERVALS: u64 = 3;
 
-/// Returns the median report by state, so that it shows a broken widget only if more than half of
-/// the agents find one. `probes` has the start and the report of each agent's latest probe.
-pub(super) fn majority<'a>(
-    probes: impl Iterator<Item = (Instant, Option<&'a WidgetReport>)> + Clone,
+/// Returns the median report by state, so that its items show a broken widget only if more than half
+/// of the agents find one. `probes` has the region, the start and the report of each agent's latest probe.
+pub(super) fn combine<'a>(
+    probes: impl Iterator<Item = (&'a str, Instant, Option<&'a WidgetReport>)> + Clone,
     interval: Ms,
-) -> Option<&'a WidgetReport> {
-    if probes.clone().all(|(_, report)| report.is_none()) {
+) -> Option<WidgetReport> {
+    if probes.clone().all(|(_, _, report)| report.is_none()) {
         return None;
     }
-    let newest = probes.clone().map(|(started, _)| started).max()?;
+
+    let newest = probes.clone().map(|(_, started, _)| started).max()?;
     let max_age = Duration::from_millis(MAX_AGE_INTERVALS * interval);
-    let recent = probes.filter(|(started, _)| newest.duration_since(*started) <= max_age);
-    let mut reports = Vec::from_iter(recent.map(|(_, report)| report));
+    let recent = probes.filter(|(_, started, _)| newest.duration_since(*started) <= max_age);
+    let mut reports = Vec::from_iter(recent.map(|(region, _, report)| (region, report)));
     // An agent without a report neither confirms a fault nor ends one.
-    reports.sort_by_key(|report| report.map_or(WidgetState::Suspected, WidgetReport::worst));
-    reports[(reports.len() - 1) / 2]
+    reports.sort_by_key(|(_, report)| report.map_or(WidgetState::Suspected, WidgetReport::worst));
+
+    let mut median = reports[(reports.len() - 1) / 2].1?.clone();
+    median.regional = regional_fault(&reports, &median);
+    Some(median)
+}
+
+/// Returns the worst fault that the `median` report does not have.
+fn regional_fault(
+    reports: &[(&str, Option<&WidgetReport>)],
+    median: &WidgetReport,
+) -> Option<RegionalWidgetFault> {
+    let is_shared = |widget: &Widget| {
+        median
+            .items
+            .iter()
+            .any(|other| other.uri == widget.uri && other.state >= widget.state)
+    };
+    let faults = reports
+        .iter()
+        .flat_map(|(region, report)| {
+            report
+                .iter()
+                .flat_map(|report| &report.items)
+                .map(|widget| (*region, widget))
+        })
+        .filter(|(_, widget)| widget.state >= WidgetState::Suspected && !is_shared(widget));
+
+    let (_, worst) = faults.clone().max_by_key(|(_, widget)| widget.state)?;
+    let affected = faults.filter(|(_, widget)| widget.state == worst.state);
+    let regions = BTreeSet::from_iter(affected.map(|(region, _)| region.to_owned()));
+    Some(RegionalWidgetFault {
+        regions: Vec::from_iter(regions),
+        widget: worst.clone(),
+    })
 }
 
 #[cfg(test)]
@@ -50,8 +85,21 @@ mod tests {
         ] {
             let timed = probes
                 .iter()
-                .map(|(second, report)| (start + Duration::from_secs(*second), *report));
-            assert_eq!(majority(timed, 10_000), expected, "{probes:?}");
+                .map(|(second, report)| ("eu", start + Duration::from_secs(*second), *report));
+            assert_eq!(
+                combine(timed, 10_000).map(|report| report.worst()),
+                expected.map(WidgetReport::worst),
+                "{probes:?}"
+            );
+        }
+
+        for (in_us, regions) in [(ok, Some(vec!["eu".to_owned()])), (broken, None)] {
+            let report = combine(
+                [("eu", start, broken), ("us", start, in_us)].into_iter(),
+                10_000,
+            )
+            .unwrap();
+            assert_eq!(report.regional.map(|fault| fault.regions), regions);
         }
     }
 }
