@@ -28,8 +28,9 @@ use support::mesh::Coordinator;
 use support::wait;
 
 /// The pages that exist on every coordinator.
-const LISTS: [&str; 7] = [
+const LISTS: [&str; 8] = [
     "/ui",
+    "/ui/report",
     "/ui/maintenance",
     "/ui/add",
     "/ui/incidents",
@@ -38,8 +39,10 @@ const LISTS: [&str; 7] = [
     "/ui/mesh",
 ];
 /// The pages of what the first call of [`add_records`] creates for the monitor `docs`.
-const RECORDS: [&str; 13] = [
+const RECORDS: [&str; 15] = [
     "/ui/monitors/docs",
+    "/ui/monitors/docs/past",
+    "/ui/report?monitor=docs",
     "/ui/monitors/docs?tab=tools",
     "/ui/monitors/docs?tab=details",
     "/ui/monitors/docs?range=24h",

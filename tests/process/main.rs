@@ -37,6 +37,7 @@ mod postgres;
 mod probe_proxy;
 mod promql;
 mod recovery;
+mod reports;
 mod reverse_proxy;
 mod rig;
 mod rollups;

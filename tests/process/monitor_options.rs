@@ -47,21 +47,21 @@ fn cli(rig: &Rig, args: &[&str]) -> String {
 }
 
 /// Stops the coordinator, and runs one of its commands on the data directory.
-async fn run_offline(rig: &mut Rig, args: &[&str]) {
+pub(crate) async fn run_offline(rig: &mut Rig, args: &[&str]) {
     stop(rig).await;
     let mut command = Command::new(binary("parallax-coordinator"));
     command.args(args);
     run(command, &["--data-dir", &rig.path("data")]);
 }
 
-async fn stop(rig: &mut Rig) {
+pub(crate) async fn stop(rig: &mut Rig) {
     if let Some(running) = rig.coordinator.take() {
         assert!(running.terminate().await.success());
     }
 }
 
 /// Restarts the coordinator on a database or on the embedded store, and waits until it is ready.
-async fn restart(rig: &mut Rig, database_url: Option<&str>) {
+pub(crate) async fn restart(rig: &mut Rig, database_url: Option<&str>) {
     let (secrets, admin) = (rig.path("data/secrets.key"), rig.path("data/admin.key"));
     let peers = free_address().to_string();
     let mut args: Vec<&str> = Vec::new();

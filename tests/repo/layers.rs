@@ -27,6 +27,7 @@ const LAYERS: &[&str] = &[
     "slos",
     "incidents",
     "status_pages",
+    "reports",
     "metrics",
     "replica",
     "state",

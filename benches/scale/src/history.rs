@@ -17,6 +17,7 @@ pub(crate) const INCIDENTS: u64 = 10_000;
 /// Only the first monitors get hourly and minute rollups. Those of all would take hours to write.
 const DETAILED_MONITORS: usize = 100;
 const DAYS: u64 = 30;
+const REPORT_DAYS: u64 = 62;
 const DAY: u64 = 86_400;
 
 #[derive(Debug, clap::Args)]
@@ -25,10 +26,19 @@ pub(crate) struct Options {
     dir: PathBuf,
     /// Number of agents
     agents: u32,
+    /// Write only what an uptime report reads: 62 days, with an outage on each
+    #[arg(long)]
+    for_reports: bool,
 }
 
 /// Writes the past, and prints the disk space of a result.
-pub(crate) async fn generate(Options { dir, agents }: &Options) -> anyhow::Result<()> {
+pub(crate) async fn generate(
+    Options {
+        dir,
+        agents,
+        for_reports,
+    }: &Options,
+) -> anyhow::Result<()> {
     let options = store_rocksdb::Options {
         durability: Durability::Process,
         seed: 0,
@@ -41,6 +51,11 @@ pub(crate) async fn generate(Options { dir, agents }: &Options) -> anyhow::Resul
         Ok(file_bytes(dir, family)? / count)
     };
     let monitors = store.monitors().await?;
+    if *for_reports {
+        results::rollups(&store, Level::Day, REPORT_DAYS, &monitors, *agents).await?;
+        return entries::transitions(&store, &monitors).await;
+    }
+
     let detailed = &monitors[..DETAILED_MONITORS.min(monitors.len())];
     let count = results::rollups(&store, Level::Minute, 7, detailed, *agents).await?;
     let minute = bytes_each("rollups", count).await?;

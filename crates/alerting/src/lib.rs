@@ -10,6 +10,7 @@ mod findings;
 mod graces;
 mod ignored;
 mod pager;
+mod past;
 mod periods;
 mod reporting;
 mod storage;
@@ -31,6 +32,7 @@ pub mod internal {
     pub use crate::findings::{AgentState, Findings, Logins, warning};
     pub use crate::graces::Graces;
     pub use crate::pager::Pager;
+    pub use crate::past::{PastFacts, PastProbe, RoutedIncident};
     pub use crate::periods::{
         MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,
     };

@@ -1,9 +1,24 @@
 //! Tells an incident that was closed from one whose problem ended.
 
 use crate::Time;
-use crate::incidents::{Incident, IncidentMember, MemberState};
+use crate::incidents::{Incident, IncidentMember, IncidentSeverity, MemberState, TimelineEvent};
 use crate::legacy::has_edit_note;
 use crate::member_facts::FactsByMonitor;
+
+/// Returns the highest severity that an incident has had. Its own field has only the last.
+#[must_use]
+pub fn highest_severity(incident: &Incident) -> IncidentSeverity {
+    // There are two severities, so any change involves the higher one.
+    let has_changed = incident
+        .timeline
+        .iter()
+        .any(|entry| entry.event == TimelineEvent::Severity);
+    if has_changed || incident.severity == IncidentSeverity::Critical {
+        IncidentSeverity::Critical
+    } else {
+        IncidentSeverity::Warning
+    }
+}
 
 /// Returns whether a member's failure ended with an edit of its monitor.
 #[must_use]

@@ -89,3 +89,11 @@ pub struct MonitorsDir {
     /// When the directory was last checked.
     pub as_of: Time,
 }
+
+/// The coordinator's settings.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct DescribedSettings {
+    /// The lines that `parallax-coordinator check-config` prints. Credentials are redacted.
+    pub settings: Vec<String>,
+}

@@ -26,6 +26,7 @@ pub mod authority;
 mod closure;
 pub mod contract;
 pub mod credential;
+mod csv;
 mod delay;
 pub mod deliveries;
 mod dependents;
@@ -51,6 +52,8 @@ pub mod monitors;
 mod names;
 pub mod network_findings;
 mod notes;
+mod observed;
+mod past_status;
 pub mod peers;
 mod phases;
 mod probe_depth;
@@ -71,6 +74,7 @@ pub mod summary;
 mod time;
 mod tool_latency;
 pub mod transitions;
+mod uptime_report;
 mod witness_errors;
 
 /// Internal to Parallax. These items can change in any release.
@@ -78,8 +82,10 @@ mod witness_errors;
 pub mod internal {
     pub use crate::address::is_private;
     pub use crate::closure::{
-        ended_at, has_ended_without_recovery, is_closed_without_recovery, is_ended_by_edit,
+        ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
+        is_ended_by_edit,
     };
+    pub use crate::csv::csv_text;
     pub use crate::delay::{Delay, added_delay, main_delay};
     pub use crate::dependents::Dependents;
     pub use crate::installer::{AgentNetwork, Installer, PEER_HINT};
@@ -87,6 +93,12 @@ pub mod internal {
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::names::{numbered, short_name};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
+    pub use crate::observed::{
+        ObservedHistory, ObservedPage, is_partly_observed, observed_percent, observed_words,
+    };
+    pub use crate::past_status::{
+        AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
+    };
     pub use crate::phases::{
         ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases, RegionWithPhases, StatusPhases,
     };
@@ -95,6 +107,9 @@ pub mod internal {
     pub use crate::server_version::version_change;
     pub use crate::step_time::StepTime;
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
+    pub use crate::uptime_report::{
+        Availability, MonitorReport, Outage, RegionLatency, ReportLatency, UptimeReport,
+    };
     pub use crate::witness_errors::differing_errors;
 }
 

@@ -74,6 +74,12 @@ pub struct CheckedSlo {
     /// Those of `monitors` for which only the login is checked, because they have no credential.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub login_only: Vec<String>,
+    /// The share of the rolling window in which probes were counted, in percent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_percent: Option<f64>,
+    /// The same for the whole month of the report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub month_observed_percent: Option<f64>,
 }
 
 /// The status of all SLOs.
@@ -123,6 +129,20 @@ pub struct SloFigures {
 }
 
 impl SloFigures {
+    /// Returns the share of the period in which probes were counted, in percent. Returns `None`
+    /// if the remaining budget is unknown or exactly 0, because the share is derived from it.
+    #[must_use]
+    pub fn observed_percent(&self) -> Option<f64> {
+        if self.total == 0 {
+            return Some(0.0);
+        }
+
+        let share = self.budget_remaining_minutes? / self.budget_remaining? / self.budget_minutes;
+        share
+            .is_finite()
+            .then(|| (share * 10_000.0 + 0.01).floor().min(10_000.0) / 100.0)
+    }
+
     /// Returns whether the whole error budget is spent. Returns `false` if there is no data.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
@@ -230,4 +250,21 @@ pub struct SloDay {
     /// The figures of the day. The budget is that of one day.
     #[serde(flatten)]
     pub figures: SloFigures,
+}
+
+impl SloReport {
+    /// Describes how much of the month was observed, as in `6% observed, on 2 of 31 days`.
+    #[must_use]
+    pub fn coverage(&self) -> String {
+        let counted = self.days.iter().filter(|day| day.figures.total > 0).count();
+        let share = self
+            .figures
+            .observed_percent()
+            .map_or_else(|| "observed".to_owned(), crate::observed::observed_words);
+        if self.complete {
+            format!("{share}, on {counted} of {} days", self.days.len())
+        } else {
+            format!("{share} so far; the month is not over")
+        }
+    }
 }

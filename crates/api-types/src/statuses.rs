@@ -22,6 +22,9 @@ pub struct StatusList<Detail = Status> {
     /// empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+    /// Names the known regions, if no agent is in a region of the filter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
 }
 
 impl<Detail> StatusList<Detail> {
@@ -31,6 +34,7 @@ impl<Detail> StatusList<Detail> {
         Self {
             statuses,
             next_cursor,
+            hint: None,
         }
     }
 }

@@ -24,6 +24,7 @@ pub(crate) mod maintenance;
 pub(crate) mod monitor;
 pub(crate) mod page;
 pub(crate) mod probe;
+pub(crate) mod report;
 pub(crate) mod resource;
 mod resource_add;
 mod resource_edit;

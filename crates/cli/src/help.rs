@@ -17,7 +17,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Monitoring",
         &[
-            "status", "monitor", "probe", "apply", "export", "history", "contract", "ui",
+            "status", "monitor", "probe", "apply", "export", "history", "report", "contract", "ui",
         ],
     ),
     (

@@ -38,7 +38,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 
 use commands::{
     agents, apply, audit, auth, backup, checks, contract, delete, doctor, export, generate,
-    healthcheck, history, key, maintenance, monitor, probe, status, token, trace, verify,
+    healthcheck, history, key, maintenance, monitor, probe, report, status, token, trace, verify,
 };
 
 /// Probe and monitor remote MCP servers.
@@ -96,6 +96,8 @@ enum Command {
     Delete(delete::DeleteArgs),
     /// Show a monitor's results and latencies over time
     History(history::HistoryArgs),
+    /// Show uptime, outages and latency for a month
+    Report(report::ReportArgs),
     /// Export all definitions, or the history of one monitor
     Export(export::ExportArgs),
     /// Show, compare or approve a monitored server's tool list
@@ -259,6 +261,7 @@ fn run(command: Command, runtime: &tokio::runtime::Runtime) -> ExitCode {
             Err(error) => fail(error.exit_code(), &error.to_string()),
         },
         Command::Status(args) => finish(runtime.block_on(status::status(args))),
+        Command::Report(args) => finish(runtime.block_on(report::report(args))),
         Command::History(args) => finish(runtime.block_on(history::history(args))),
         Command::Export(args) => match runtime.block_on(export::export(args)) {
             Ok(()) => ExitCode::SUCCESS,

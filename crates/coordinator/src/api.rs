@@ -44,6 +44,7 @@ mod problem;
 pub(crate) mod public;
 mod query;
 mod recipients;
+mod reports;
 mod resources;
 mod routes;
 mod scraping;

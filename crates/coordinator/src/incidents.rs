@@ -16,6 +16,7 @@ mod inputs;
 mod listing;
 mod paths;
 mod rows;
+mod search;
 mod source;
 mod tasks;
 mod unreadable;
@@ -40,6 +41,7 @@ use verdict::internal::AccessHistory;
 pub(crate) use actions::ActionError;
 pub(crate) use counts::Counts;
 pub(crate) use listing::Filter;
+pub(crate) use search::Search;
 pub(crate) use verdicts::Consumer;
 
 use crate::access::audit::AuditLog;

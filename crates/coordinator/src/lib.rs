@@ -44,6 +44,7 @@ mod metrics;
 mod monitors;
 mod notifications;
 mod replica;
+mod reports;
 mod resources;
 mod scheduling;
 mod slos;

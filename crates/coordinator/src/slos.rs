@@ -227,6 +227,11 @@ impl Slos {
             Some(Staleness::NoMonitor)
         };
         let mut checked = CheckedSlo::default();
+        checked.observed_percent = status.figures.observed_percent();
+        checked.month_observed_percent = status
+            .report
+            .as_ref()
+            .and_then(|report| report.figures.observed_percent());
         (checked.status, checked.stale_reason) = (status, stale.map(|it| it.to_string()));
         checked
     }

@@ -69,6 +69,8 @@ pub(crate) struct AppState {
     pub(crate) metrics: Metrics,
     /// Has one permit, so that only one backup runs at a time.
     pub(crate) backups: Arc<Semaphore>,
+    /// Has one permit, so that reports together use at most one thread and one database connection.
+    pub(crate) reports: Semaphore,
 }
 
 /// The settings that request handlers read.
@@ -82,6 +84,8 @@ pub(crate) struct HandlerOptions {
     pub(crate) certificate_lifetime: Duration,
     /// Whether this is the control plane of a cluster.
     pub(crate) is_replica: bool,
+    /// The settings for bug reports, without secrets.
+    pub(crate) described_settings: Vec<String>,
 }
 
 /// Authentication, rate limiting and auditing of API clients.

@@ -6,6 +6,7 @@
 mod current;
 mod files;
 mod recorder;
+mod timelines;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,6 +33,7 @@ use crate::status::access_histories::AccessHistories;
 use crate::status::reader::StatusReader;
 pub(crate) use files::{File, Files};
 use recorder::Recorder;
+pub(crate) use timelines::Timelines;
 
 /// A page is rendered again at this age, even if nothing has changed.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(30);

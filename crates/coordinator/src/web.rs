@@ -23,6 +23,7 @@ mod monitor;
 mod overview;
 mod phases;
 mod probes;
+mod reports;
 mod responses;
 mod round_trips;
 mod sealed;
@@ -126,6 +127,9 @@ fn session_routes() -> Router<Arc<Web>> {
         .route("/ui/slos", get(slos::list))
         .route("/ui/slos/{name}", get(slos::show))
         .route("/ui/slos/{name}/report.csv", get(slos::report))
+        .route("/ui/report", get(reports::uptime))
+        .route("/ui/report.csv", get(reports::csv))
+        .route("/ui/monitors/{name}/past", get(reports::past_status))
         .route("/ui/audit", get(audit::show))
         .route("/ui/mesh", get(mesh::show))
         .route("/ui/channels/{name}/test", post(mesh::test_channel))

@@ -52,6 +52,9 @@ pub struct Header {
     /// The channels that the members reach. `None` for a manual incident, and for one that
     /// release 0.2.0 opened.
     pub(crate) team: Option<Team>,
+    /// When `team` got its first channel, if it began without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) routed_at: Option<Ms>,
     /// When a member last began to fail, or got worse, at the incident's severity.
     pub(crate) failed_at: Option<Ms>,
     /// Whether only parts of servers are known to fail at this severity, such as one tool.
@@ -98,6 +101,7 @@ impl Header {
             is_hosting_outage: false,
             storm: None,
             team: None,
+            routed_at: None,
             failed_at: None,
             is_narrow: false,
             snoozed_until: None,
@@ -135,6 +139,15 @@ impl Header {
     #[must_use]
     pub fn began_at(&self) -> Ms {
         self.since.min(self.opened_at)
+    }
+
+    /// Returns until when no route sent the incident to a channel. That is 0 if one always did or
+    /// this is unknown, and [`Ms::MAX`] if none does.
+    #[must_use]
+    pub fn unrouted_until(&self) -> Ms {
+        let is_unrouted = self.team.as_ref().is_some_and(Team::is_empty);
+        self.routed_at
+            .unwrap_or(if is_unrouted { Ms::MAX } else { 0 })
     }
 
     pub(crate) fn latest_failure(&self) -> Ms {

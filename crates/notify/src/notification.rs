@@ -148,7 +148,9 @@ pub enum Change {
 }
 
 impl Change {
-    pub(crate) const fn event_name(self) -> &'static str {
+    /// Returns the name by which deliveries list this change.
+    #[must_use]
+    pub const fn event_name(self) -> &'static str {
         match self {
             Self::Opened => "incident.opened",
             Self::Updated => "incident.updated",

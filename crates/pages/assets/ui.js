@@ -71,7 +71,7 @@
       time.textContent = formatTime(date, pattern === "clock" ? clockPattern(date, now) : pattern);
     }
     for (const input of page.querySelectorAll("input[data-at]")) {
-      input.defaultValue = formatTime(new Date(input.dataset.at), "%FT%H:%M");
+      if (input.dataset.at) input.defaultValue = formatTime(new Date(input.dataset.at), "%FT%H:%M");
     }
     for (const zone of page.querySelectorAll("[data-zone]")) zone.textContent = zones.resolvedOptions().timeZone;
     page.querySelectorAll("g[data-step]").forEach(localizeAxis);
@@ -296,7 +296,7 @@
     if (!chart.isConnected || rows.length === 0) return hideValues();
     const distance = (row) => Math.abs(row.dataset.x / 100 - fraction);
     const row = rows.reduce((best, other) => (distance(other) < distance(best) ? other : best));
-    const { tip, rule } = Object.assign(hover, { chart, fraction });
+    const { tip, rule } = Object.assign(hover, { chart, fraction, row });
     const time = row.querySelector("time");
     tip.replaceChildren(element("strong", "", time.textContent), element("small", "muted", time.title));
     for (const cell of [...row.cells].slice(1).filter((cell) => cell.textContent)) {
@@ -318,6 +318,15 @@
     if (!chart) return hideValues();
     const box = chart.getBoundingClientRect();
     showValues(chart, (event.clientX - box.left) / box.width);
+  }
+
+  /** Opens the status for the interval under the pointer. A tap only shows its values. */
+  function openPast(event) {
+    if (event.pointerType === "touch" || !hover.chart?.closest("#latency")) return;
+    const half = byId("latency").dataset.step / 2;
+    const middle = Date.parse(hover.row.querySelector("time").dateTime) + half * 1000;
+    const at = new Date(Math.min(middle, Date.parse(byId("as-of").querySelector("time").dateTime)));
+    location.assign(`${byId("past").href}?at=${at.toISOString()}&within=${Math.min(half, DAY_SECONDS / 2)}s`);
   }
 
   // Forms
@@ -430,6 +439,8 @@
   document.addEventListener("keydown", (event) => event.key === "Escape" && hideValues());
   document.addEventListener("click", (event) => {
     if (event.target.matches("button.copy")) copyCommand(event.target);
+    else if (event.target.id === "print") print();
+    else if (event.target.closest("svg.plot")) openPast(event);
   });
   // A probe takes seconds, so its button shows that the request is under way.
   document.addEventListener("submit", (event) => event.submitter?.setAttribute("aria-busy", "true"));

@@ -1,6 +1,7 @@
 //! The list of incidents and the page of one incident.
 
 mod headline;
+mod list;
 
 use std::collections::BTreeMap;
 
@@ -21,76 +22,11 @@ use model::monitor::WarningKind;
 
 use crate::deploys::Named as _;
 use crate::evidence::Votes;
-use crate::format::{Moment as _, Number as _, Text as _, encode};
+use crate::format::{Moment as _, Number as _, Text as _};
 use crate::paths::{Paths, is_regional};
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
-
-/// `GET /ui/incidents?state=open|resolved&monitor=NAME&after=ID`. `open` includes acknowledged
-/// incidents.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "incidents.html")]
-pub struct IncidentsPage<'a> {
-    /// The session.
-    pub frame: Frame<'a>,
-    /// One page of incidents, newest first.
-    pub incidents: &'a [Incident],
-    /// The `state` parameter, or an empty string.
-    pub state: &'a str,
-    /// The `monitor` parameter, or an empty string.
-    pub monitor: &'a str,
-    /// The value of `after` for the next page.
-    pub next: Option<&'a str>,
-}
-
-/// An [`IncidentsPage`] that marks false alarms.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "incidents.html")]
-pub struct MarkedIncidentsPage<'a> {
-    /// The rest of the page.
-    pub page: IncidentsPage<'a>,
-    /// The IDs of the incidents that are false alarms.
-    pub false_alarms: &'a [u64],
-}
-
-impl<'a> std::ops::Deref for MarkedIncidentsPage<'a> {
-    type Target = IncidentsPage<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.page
-    }
-}
-
-impl MarkedIncidentsPage<'_> {
-    fn is_false_alarm(&self, incident: &Incident) -> bool {
-        self.false_alarms.contains(&incident.id)
-    }
-}
-
-impl IncidentsPage<'_> {
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn is_false_alarm(&self, _: &Incident) -> bool {
-        false
-    }
-
-    fn url(&self, state: &str) -> String {
-        format!(
-            "/ui/incidents?state={}&monitor={}",
-            encode(state),
-            encode(self.monitor)
-        )
-    }
-
-    /// Returns the unresolved incidents, most severe first, and the resolved ones, with headings.
-    fn groups(&self) -> impl Iterator<Item = (&'static str, Vec<&Incident>)> {
-        let (resolved, mut open): (Vec<_>, Vec<_>) =
-            self.incidents.iter().partition(|i| i.is_resolved());
-        open.sort_by_key(|incident| incident.tone());
-        [("Open", open), ("Resolved", resolved)]
-            .into_iter()
-            .filter(|(_, group)| !group.is_empty())
-    }
-}
+pub use list::{IncidentFilters, IncidentsPage, MarkedIncidentsPage};
 
 /// Returns what a delivery reports, such as `Incident opened`.
 fn event_name(delivery: &Delivery) -> String {

@@ -26,6 +26,7 @@ mod monitor;
 pub mod overview;
 mod paths;
 mod probe;
+mod reports;
 mod slos;
 mod state;
 #[cfg(test)]
@@ -39,7 +40,7 @@ pub mod internal {
     pub use crate::ack::AckPage;
     pub use crate::charts::{RegionHistory, RoundTripHistory, RoundTripPoint};
     pub use crate::form::{Field, FormContent, FormPage, Input, Item, Section};
-    pub use crate::incidents::{IncidentDetailPage, MarkedIncidentsPage};
+    pub use crate::incidents::{IncidentDetailPage, IncidentFilters, MarkedIncidentsPage};
     pub use crate::login::{InvitationPage, SsoLoginPage};
     pub use crate::maintenance::MaintenancePage;
     pub use crate::mesh::MeshPageWithCauses;
@@ -50,6 +51,7 @@ pub mod internal {
     pub use crate::overview::internal::FirstRunPage;
     pub use crate::overview::internal::ONLY_CHECKS;
     pub use crate::overview::sort::Sort;
+    pub use crate::reports::{PastStatusPage, ReportPage};
     pub use crate::slos::SloPageWithLogins;
 }
 

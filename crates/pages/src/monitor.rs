@@ -161,6 +161,8 @@ pub struct MonitorView<'a> {
     pub addresses: &'a [AddressStatus],
     /// The latest report on the server's widgets.
     pub widgets: Option<&'a WidgetReport>,
+    /// The share of the period in which the monitor's state is known, in percent.
+    pub observed_percent: Option<f64>,
     /// The latest and the usual routes.
     pub routes: Option<&'a Routes>,
 }
@@ -174,6 +176,11 @@ impl<'a> std::ops::Deref for MonitorView<'a> {
 }
 
 impl MonitorView<'_> {
+    fn observed(&self) -> Option<String> {
+        self.observed_percent
+            .map(api_types::internal::observed_words)
+    }
+
     /// Returns whether the period has probes, but none of them is rolled up yet.
     fn awaits_history(&self) -> bool {
         let mut recent = self.probes.unwrap_or_default().recent.iter();
@@ -246,6 +253,7 @@ impl MonitorPage<'_> {
             network_findings: &[],
             addresses: &[],
             widgets: None,
+            observed_percent: None,
             routes: None,
             tab: None,
             page: *self,

@@ -294,6 +294,15 @@ impl Row {
         Days::new(self.days.as_ref(), *now)
     }
 
+    /// Returns on how many days the probe success rests, if that is not all 30.
+    fn days_with_data(&self) -> Option<usize> {
+        let points = self.days.as_ref()?.points.iter();
+        let count = points
+            .filter(|point| point.summary.uptime.is_some())
+            .count();
+        (1..30).contains(&count).then_some(count)
+    }
+
     fn probe_success(&self) -> String {
         let share = self.days.as_ref().and_then(|days| days.total.uptime);
         share.probe_success()

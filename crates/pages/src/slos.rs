@@ -1,5 +1,6 @@
 //! The list of SLOs and the page of one SLO.
 
+use api_types::internal::{is_partly_observed, observed_words};
 use api_types::slos::{BurnAlert, SloExclusions, SloFigures, SloReport, SloStatus};
 use askama::Template;
 use jiff::ToSpan as _;
@@ -23,7 +24,13 @@ impl Stateful for SloFigures {
         match self.budget_remaining {
             None => Tone::Unknown.named("No data"),
             Some(..0.0) => Tone::Down.named("Missed"),
-            Some(_) => Tone::Up.named("Met"),
+            Some(_) => match self.observed_percent() {
+                Some(percent) if is_partly_observed(percent) => {
+                    Tone::Unknown.named(observed_words(percent).capitalized())
+                }
+                Some(_) => Tone::Up.named("Met"),
+                None => Tone::Degraded.named("Budget spent"),
+            },
         }
     }
 }
@@ -53,6 +60,14 @@ fn share_left(figures: &SloFigures) -> String {
     } else {
         figures.budget_remaining.share()
     }
+}
+
+/// Describes how much of the rolling window was observed.
+fn window_coverage(slo: &SloStatus) -> String {
+    slo.figures
+        .observed_percent()
+        .map(observed_words)
+        .unwrap_or_default()
 }
 
 /// Describes the budget of the rolling window. The burn-down starts in the first hour with data.
@@ -193,5 +208,25 @@ impl SloPage<'_> {
     fn relative(&self, rate: &Option<f64>) -> Option<f64> {
         let rates = self.slo.burn_rates.iter().filter_map(|burn| burn.rate);
         Some((*rate)? / rates.fold(2.0, f64::max))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_observed_month_is_met() {
+        for (minutes, is_met) in [(43.2, true), (2.88, false)] {
+            let figures = SloFigures {
+                total: 100,
+                budget_minutes: 43.2,
+                budget_remaining: Some(1.0),
+                budget_remaining_minutes: Some(minutes),
+                ..SloFigures::default()
+            };
+
+            assert_eq!(matches!(figures.shown().tone, Tone::Up), is_met);
+        }
     }
 }

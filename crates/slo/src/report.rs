@@ -25,6 +25,12 @@ impl Month {
         }
     }
 
+    /// Returns the month's start and end, in seconds since the Unix epoch.
+    #[must_use]
+    pub fn seconds(self) -> std::ops::Range<u64> {
+        self.start()..self.start() + u64::from(self.first_day.days_in_month().unsigned_abs()) * DAY
+    }
+
     fn start(self) -> u64 {
         let since_epoch = self.first_day.duration_since(Date::constant(1970, 1, 1));
         since_epoch.as_secs().unsigned_abs()

@@ -391,3 +391,27 @@ proptest! {
         prop_assert_eq!(remaining > 0, expected);
     }
 }
+
+#[test]
+fn three_days_are_a_ninth_of_february() {
+    let mut series = Series::default();
+    for minute in 1..=73 * 60 {
+        series.add(
+            MARCH - minute * MINUTE,
+            &Counts {
+                measured: 1,
+                ..counts(0)
+            },
+        );
+    }
+
+    let report = THREE_NINES.report(&series, "2026-02".parse().unwrap(), MARCH);
+
+    // 73 of 672 hours.
+    assert_eq!(report.figures.observed_percent(), Some(10.86));
+    assert!(
+        report.coverage().ends_with("on 4 of 28 days"),
+        "{}",
+        report.coverage()
+    );
+}

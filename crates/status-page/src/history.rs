@@ -62,7 +62,7 @@ impl Day {
         self.operational + self.degraded + self.partial_outage + self.outage
     }
 
-    fn add(&mut self, state: State, duration: SignedDuration) {
+    pub(crate) fn add(&mut self, state: State, duration: SignedDuration) {
         match state {
             State::Operational => self.operational += duration,
             State::NoData => {}
@@ -124,6 +124,26 @@ pub fn days(sources: &[&[Change]], now: Timestamp, count: usize) -> Vec<Day> {
         }
     }
     days
+}
+
+/// Returns the percentage of the time from the first of `days` to `now` whose state is known,
+/// rounded down to two decimals.
+#[must_use]
+pub fn observed(days: &[Day], now: Timestamp) -> f64 {
+    let known: SignedDuration = days
+        .iter()
+        .map(|day| day.measured() + day.maintenance)
+        .sum();
+    let elapsed = days.first().map_or(0, |first| {
+        TimeZone::UTC
+            .to_datetime(now)
+            .duration_since(first.date.into())
+            .as_millis()
+    });
+    let hundredths = (known.as_millis() * 10_000)
+        .checked_div(elapsed)
+        .unwrap_or(0);
+    f64::from(i32::try_from(hundredths.min(10_000)).unwrap_or(0)) / 100.0
 }
 
 /// Returns the percentage of time without an outage, or `None` if nothing was measured. Maintenance

@@ -108,7 +108,19 @@ impl Html<'_> {
             0 => self.period(),
             // A few minutes around midnight already touch two days.
             1 | 2 => wording::duration(measured_time(component)),
-            days => wording::count(days, "day"),
+            days => {
+                // The first day may have begun before the component existed.
+                let share = crate::history::observed(
+                    &component.days[component.days.len() - days + 1..],
+                    self.page.updated,
+                );
+                let period = wording::count(days, "day");
+                if share < 99.0 {
+                    format!("{period} ({}% observed)", share.floor())
+                } else {
+                    period
+                }
+            }
         }
     }
 

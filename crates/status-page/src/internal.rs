@@ -3,6 +3,7 @@
 pub use crate::extras::Extras;
 pub use crate::feed::feed_with;
 pub use crate::fingerprint::fingerprint;
+pub use crate::history::observed;
 pub use crate::html::html_with;
 pub use crate::projection::*;
 pub use crate::statuspage::summary_json_with;

@@ -14,6 +14,7 @@ mod incidents;
 mod lockouts;
 mod log;
 mod members;
+mod timeline;
 mod view;
 
 pub use false_alarms::failing_periods;
@@ -21,6 +22,7 @@ pub use gaps::Gaps;
 pub use incidents::revised;
 pub use log::Log;
 pub use members::Members;
+pub use timeline::Timeline;
 pub use view::{Logs, View, region_state};
 
 use verdict::Ms;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use store::{Collection, Store as _, Transaction};
 use store_rocksdb::RocksStore;
 
-use super::{DAY, DAYS, INCIDENTS, SLOS, now};
+use super::{DAY, DAYS, INCIDENTS, REPORT_DAYS, SLOS, now};
 use crate::workload::monitor_name;
 
 /// A collection, an ID and a value.
@@ -40,6 +40,46 @@ pub(super) async fn slo_buckets(store: &RocksStore, per_minute: u64) -> anyhow::
             ("slo-buckets", id, json!(series.bucket(key)))
         });
         commit(store, rows).await?;
+    }
+    Ok(())
+}
+
+/// Gives each monitor an outage of a minute on each day.
+pub(super) async fn transitions(
+    store: &RocksStore,
+    monitors: &[model::Monitor],
+) -> anyhow::Result<()> {
+    let evidence = json!({
+        "rule": "1", "quorum": 2, "about": "protocol", "independent": 2, "independent_eligible": 2,
+        "independent_failing": 0, "independent_ok": 0, "failing": [], "ok": [], "abstaining": [],
+        "span_ms": 0, "explanations": [], "ttl_ms": 0,
+    });
+    let days = (1..=REPORT_DAYS)
+        .rev()
+        .map(|ago| (now() - ago * DAY) * 1000);
+    let changes = days.flat_map(|at| [(at, "up", "outage"), (at + MINUTE, "outage", "up")]);
+    let rows = Vec::from_iter(changes.map(|(at, previous, verdict)| {
+        json!({ "version": 1, "change": {
+            "at": at, "since": at, "previous": previous, "verdict": verdict, "flags": [],
+            "why": "", "page": false, "evidence": evidence,
+        } })
+        .to_string()
+    }));
+
+    for monitor in monitors {
+        let fence = store.take_shard(monitor.id.shard()).await?;
+        let stored = store
+            .transitions(&monitor.id, 1)
+            .await?
+            .first()
+            .map_or(0, |(number, _)| *number);
+        for (row, number) in rows.iter().zip(stored..) {
+            anyhow::ensure!(
+                store
+                    .transition(fence, &monitor.id, number, row.clone().into_bytes())
+                    .await?
+            );
+        }
     }
     Ok(())
 }

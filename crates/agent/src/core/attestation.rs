@@ -252,20 +252,23 @@ mod tests {
         ];
         // Creating a core blocks the thread, which must not use up the timeout of another case's canary.
         let cores = futures_util::future::join_all(cases.map(|_| core_with_resolver(3))).await;
-        let runs = cases.into_iter().zip(cores).map(async |(case, parts)| {
-            let (reason, dns_ms, expected) = case;
-            let (mut core, mut inbox) = parts;
-            assert_eq!(
-                attests(&mut core, &mut inbox, reason, dns_ms).await,
-                expected,
-                "{reason}"
-            );
-            let is_measured =
-                |core: &Core| core.health.self_test.dns_time() >= Some(Duration::from_secs(3));
-            assert!(!is_measured(&core), "the attestation waited for DNS");
-            run_until(&mut core, &mut inbox, is_measured).await;
-            assert!(!core.health.self_test.is_dns_failing());
-        });
+        let runs = cases
+            .into_iter()
+            .zip(cores)
+            .map(|(case, parts)| async move {
+                let (reason, dns_ms, expected) = case;
+                let (mut core, mut inbox) = parts;
+                assert_eq!(
+                    attests(&mut core, &mut inbox, reason, dns_ms).await,
+                    expected,
+                    "{reason}"
+                );
+                let is_measured =
+                    |core: &Core| core.health.self_test.dns_time() >= Some(Duration::from_secs(3));
+                assert!(!is_measured(&core), "the attestation waited for DNS");
+                run_until(&mut core, &mut inbox, is_measured).await;
+                assert!(!core.health.self_test.is_dns_failing());
+            });
         futures_util::future::join_all(runs).await;
     }
 

@@ -2,6 +2,7 @@
 //! fix for each problem. Its only network traffic is DNS lookups, connections to the given hosts
 //! and requests to the coordinator's API.
 
+mod bundle;
 mod coordinator;
 mod host;
 mod network;
@@ -46,6 +47,9 @@ pub(crate) struct DoctorArgs {
     /// space
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
+    /// Also write a file for a bug report, with versions, settings and the health of agents and channels
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "parallax-bundle.txt")]
+    bundle: Option<PathBuf>,
     /// Output format
     #[arg(long, short, default_value = "text")]
     output: Output,
@@ -171,6 +175,12 @@ pub(crate) async fn doctor(args: DoctorArgs) -> std::io::Result<u8> {
     checks.push(coordinator::key(authenticated.as_ref()).await);
     checks.push(host::disk(args.state_dir.as_deref()));
     checks.push(coordinator::version(&health));
+
+    let mut is_written = true;
+    if let Some(path) = &args.bundle {
+        is_written = bundle::write(path, &checks, authenticated.as_ref()).await;
+    }
+
     let passed = checks.iter().all(|line| line.result != Status::Fail);
     let text = match args.output {
         Output::Text => text(&checks, Canvas::for_stdout(args.color)),
@@ -186,7 +196,7 @@ pub(crate) async fn doctor(args: DoctorArgs) -> std::io::Result<u8> {
         }
     };
     style::print(&text)?;
-    Ok(if passed {
+    Ok(if passed && is_written {
         exit::HEALTHY
     } else {
         exit::UNHEALTHY

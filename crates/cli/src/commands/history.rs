@@ -2,6 +2,7 @@
 
 use api_types::Time;
 use api_types::history::{History, HistoryLatency, HistorySummary};
+use api_types::internal::{ObservedHistory, observed_words};
 use clap::Args;
 use serde_json::Value;
 
@@ -59,7 +60,28 @@ pub(crate) async fn history(args: HistoryArgs) -> Result<(), Error> {
         Output::Json => output::pretty(&response.parse::<Value>()?),
         Output::Text => render(&response.parse()?),
     };
-    Ok(style::print(&output)?)
+    style::print(&output)?;
+
+    // Scripts read the total from the last line of stdout.
+    if args.output == Output::Text
+        && let Some(note) = note(&response.parse()?)
+    {
+        style::eprint(&format!("note: {note}\n"));
+    }
+    Ok(())
+}
+
+fn note(observed: &ObservedHistory) -> Option<String> {
+    let history = &observed.history;
+    if history.points.is_empty() {
+        let regions = crate::table::join(&history.regions, ", ");
+        return (!regions.is_empty())
+            .then(|| format!("this period has results only from these regions: {regions}"));
+    }
+    Some(format!(
+        "this period was {}",
+        observed_words(observed.observed_percent?)
+    ))
 }
 
 fn render(history: &History) -> String {

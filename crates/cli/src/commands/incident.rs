@@ -94,6 +94,12 @@ struct List {
     /// Only these kinds, separated by commas: availability, contract, expiry, slo, mesh or manual
     #[arg(long, value_delimiter = ',')]
     kind: Vec<IncidentKind>,
+    /// Only incidents whose title, summary, monitors or timeline contain all these words
+    #[arg(long, value_name = "WORDS")]
+    search: Option<String>,
+    /// Only incidents whose highest severity was this one: warning or critical
+    #[arg(long)]
+    severity: Option<IncidentSeverity>,
     /// Omit incidents that were resolved before this time: an age (12h, 7d), a date or a timestamp
     #[arg(long, visible_alias = "since", value_name = "WHEN")]
     from: Option<TimeArg>,
@@ -335,6 +341,11 @@ async fn list(args: List) -> Result<(), Error> {
         ("monitor", args.monitor),
         ("state", words(crate::table::join(args.state, ","))),
         ("kind", words(crate::table::join(args.kind, ","))),
+        ("search", args.search),
+        (
+            "severity",
+            args.severity.map(|severity| severity.to_string()),
+        ),
         ("from", args.from.map(time)),
         ("to", args.to.map(time)),
         ("limit", Some(args.limit.to_string())),

@@ -4,7 +4,7 @@ mod add;
 
 pub(crate) use add::component;
 
-use api_types::status_pages::StatusPageStatus;
+use api_types::internal::ObservedPage;
 use clap::{Args, Subcommand};
 use resource::Kind;
 use serde_json::Value;
@@ -52,15 +52,21 @@ pub(crate) async fn run(args: PageArgs) -> Result<u8, Error> {
 async fn show(args: ShowArgs) -> Result<u8, Error> {
     let path = format!("{}/{}/status", Kind::StatusPage.path(), segment(&args.name));
     let response = args.api.send(&Request::get(&path)).await?;
-    let (status, raw): (StatusPageStatus, Value) = (response.parse()?, response.parse()?);
-    args.output.print(&raw, &render(&status))?;
-    for warning in status.warnings.iter().filter(|_| !args.output.is_json()) {
+    let (page, raw): (ObservedPage, Value) = (response.parse()?, response.parse()?);
+    args.output.print(&raw, &render(&page))?;
+    for warning in page
+        .status
+        .warnings
+        .iter()
+        .filter(|_| !args.output.is_json())
+    {
         style::eprint(&format!("warning: {}\n", prose(warning)));
     }
     Ok(exit::HEALTHY)
 }
 
-fn render(status: &StatusPageStatus) -> String {
+fn render(page: &ObservedPage) -> String {
+    let status = &page.status;
     let words = |state| text(state).replace('_', " ");
     let path = format!("/status/{}", status.name);
     let mut heading = format!(
@@ -76,13 +82,18 @@ fn render(status: &StatusPageStatus) -> String {
     if let Some(domain) = &status.domain {
         heading = format!("{heading}\nDomain: {}", prose(domain));
     }
-    let mut rows = vec![["COMPONENT", "STATE", "UPTIME", "BADGE"].map(str::to_owned)];
+    let mut rows = vec![["COMPONENT", "STATE", "UPTIME", "BADGE", "OBSERVED"].map(str::to_owned)];
     rows.extend(status.components.iter().map(|component| {
         [
             text(&component.name),
             words(&component.state),
             optional(component.uptime.map(|uptime| format!("{uptime:.2}%"))),
             format!("badge/{}.svg", text(&component.id)),
+            optional(
+                page.observed_percent
+                    .get(&component.id)
+                    .map(|percent| format!("{percent:.2}%")),
+            ),
         ]
     }));
     format!("{heading}\n\n{}", table(&rows))

@@ -2,6 +2,7 @@
 
 mod findings;
 mod overview;
+mod past;
 mod phases;
 
 use std::time::Duration;
@@ -37,6 +38,12 @@ pub(crate) struct StatusArgs {
     monitor: Option<String>,
     #[command(flatten)]
     filter: Filter,
+    /// Show what the monitor saw at a past time, and who was alerted: an age such as 8h, or a timestamp
+    #[arg(long, value_name = "WHEN", requires = "monitor", conflicts_with_all = ["watch", "labels", "source"])]
+    at: Option<crate::time_arg::TimeArg>,
+    /// How far from --at to look for a failure [default: the interval, and at least 1m]
+    #[arg(long, requires = "at")]
+    within: Option<model::Period>,
     /// Print the status again whenever it changes, until interrupted
     #[arg(long)]
     watch: bool,
@@ -51,6 +58,10 @@ pub(crate) struct StatusArgs {
 
 /// Runs `parallax status`.
 pub(crate) async fn status(args: StatusArgs) -> Result<(), Error> {
+    if let Some((monitor, at)) = args.monitor.as_ref().zip(args.at) {
+        return past::print(&args, monitor, at).await;
+    }
+
     let every = args.every.duration().max(Duration::from_millis(100));
     let mut previous = String::new();
     loop {

@@ -10,7 +10,7 @@ use api_types::Time;
 use api_types::history::{
     History, HistoryCount, HistoryLatency, HistoryPhase, HistoryPoint, HistorySummary,
 };
-use api_types::internal::ToolHistory;
+use api_types::internal::{ObservedHistory, ToolHistory};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -80,6 +80,18 @@ pub(super) async fn history(
         region: query.region,
         regions: std::mem::take(&mut aggregate.regions),
         percentile_error: QUANTILE_ERROR,
+    };
+
+    let period = query.range.start * 1000..query.range.end * 1000;
+    let observed_percent = state
+        .features
+        .status_pages
+        .observed(&monitor, period)
+        .await
+        .ok();
+    let history = ObservedHistory {
+        history,
+        observed_percent,
     };
     Ok((Extension(Arc::new(aggregate)), axum::Json(history)).into_response())
 }

@@ -48,6 +48,9 @@ impl From<ActionError> for Problem {
     }
 }
 
+/// Further words of a search are ignored.
+const MAX_SEARCH_WORDS: usize = 16;
+
 /// Extracts an action from a body that may be empty.
 #[derive(Debug)]
 pub(super) struct Action<T>(T);
@@ -75,7 +78,22 @@ pub(super) async fn list(
         None => filter.monitors.clone_from(&caller.monitors),
     }
     let is_visible = |name: &str| caller.allows(name);
-    let (incidents, next_after) = state.features.incidents.page(&filter, &is_visible).await?;
+    let search = crate::incidents::Search {
+        words: query
+            .get("search")
+            .unwrap_or_default()
+            .split_whitespace()
+            .take(MAX_SEARCH_WORDS)
+            .map(str::to_lowercase)
+            .collect(),
+        severity: query.value("severity", str::parse)?,
+    };
+
+    let (incidents, next_after) = state
+        .features
+        .incidents
+        .search(filter, &search, &is_visible)
+        .await?;
     Ok(axum::Json(IncidentList {
         as_of: telemetry::clock::wall().into(),
         incidents,

@@ -7,6 +7,7 @@ mod hooks;
 mod incidents;
 mod maintenance;
 mod monitors;
+mod reports;
 mod resources;
 mod sessions;
 mod slos;
@@ -18,7 +19,7 @@ use api_types::agents::{AgentListDetail, Token, TokenRequest};
 use api_types::contract::{ApprovalRequest, LockFile};
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
-use api_types::history::History;
+use api_types::internal::ObservedHistory;
 use api_types::internal::ReviewedContract;
 use api_types::peers::PeerMatrix;
 use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
@@ -71,6 +72,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(resources::operations());
     all.extend(incidents::operations());
     all.extend(deliveries::operations());
+    all.extend(reports::operations());
     all.extend(slos::operations());
     all.extend(deploys::markers());
     all.extend(deploys::gates());
@@ -147,7 +149,7 @@ fn results() -> [Operation; 3] {
              rollups have this data.",
             json!({ "type": "boolean", "default": false }),
         )
-        .response::<History>(OK)
+        .response::<ObservedHistory>(OK)
         .errors(&[INVALID]),
         tool_latency(),
         Operation::get(

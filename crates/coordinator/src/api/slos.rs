@@ -52,10 +52,7 @@ pub(super) async fn status(
     let month = query.value("month", |it| {
         it.parse::<Month>().map_err(|error| quoted(it, error))
     })?;
-    let is_csv = query.value("format", |format| match format {
-        "json" | "csv" => Ok(format == "csv"),
-        _ => Err(quoted(format, "is unknown; use json or csv")),
-    })?;
+    let is_csv = is_csv(&query)?;
     let current = Month::containing(unix_ms(telemetry::clock::wall()) / 1000);
     let month = month.unwrap_or(current);
     if month > current {
@@ -76,6 +73,14 @@ pub(super) async fn status(
         (header::CONTENT_DISPOSITION, attachment.as_str()),
     ];
     Ok((vary, headers, slo::to_csv(&status.status)).into_response())
+}
+
+/// Returns whether the parameter `format` is `csv`, or `None` if it is absent.
+pub(super) fn is_csv(query: &Query) -> Result<Option<bool>, Problem> {
+    query.value("format", |format| match format {
+        "json" | "csv" => Ok(format == "csv"),
+        _ => Err(quoted(format, "is unknown; use json or csv")),
+    })
 }
 
 fn mark_logins(state: &AppState, slo: &mut CheckedSlo) {

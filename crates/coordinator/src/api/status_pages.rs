@@ -2,6 +2,7 @@
 
 use api_types::FieldError;
 use api_types::incidents::Incident;
+use api_types::internal::ObservedPage;
 use api_types::status_pages::{ChangedIncident, ComponentStatus, PublicState, StatusPageStatus};
 use axum::Json;
 use axum::extract::State;
@@ -16,7 +17,7 @@ use crate::status_pages::HOW_TO_PUBLISH;
 pub(super) async fn status(
     State(state): Shared,
     Id(name): Id,
-) -> Result<Json<StatusPageStatus>, Problem> {
+) -> Result<Json<ObservedPage>, Problem> {
     let pages = &state.features.status_pages;
     let page = pages.named(&name).ok_or_else(|| {
         let name = model::text::line(&name, 64);
@@ -38,7 +39,7 @@ pub(super) async fn status(
         .incidents
         .iter()
         .filter(|incident| incident.resolved.is_none());
-    Ok(Json(StatusPageStatus {
+    let status = StatusPageStatus {
         name,
         title: page.spec.title.clone(),
         as_of: shown.updated.into(),
@@ -48,6 +49,17 @@ pub(super) async fn status(
         state: convert(shown.state()).into(),
         components: components.collect(),
         active_incidents: active.count() as u64,
+    };
+
+    let observed = shown.components.iter().map(|component| {
+        (
+            component.id.clone(),
+            status_page::internal::observed(&component.days, shown.updated),
+        )
+    });
+    Ok(Json(ObservedPage {
+        status,
+        observed_percent: observed.collect(),
     }))
 }
 

@@ -55,6 +55,13 @@ pub(super) async fn list(
     };
     let after = query.value("cursor", parse_cursor)?.unwrap_or_default();
     let mut page = selection.page(&state, after).await?;
+    page.hint = region_hint(
+        &state,
+        &selection.caller,
+        &query.list("region", parse_region)?,
+    )
+    .await?;
+
     // The time of the response is not part of the tag, which is therefore weak.
     set_time(&mut page, Time::from_unix_ms(0));
     let text = serde_json::to_string(&page).map_err(|it| Problem::internal(it.to_string()))?;
@@ -69,6 +76,36 @@ pub(super) async fn list(
     Ok(([(header::ETAG, &*etag), caching], response).into_response())
 }
 
+/// Names the known regions if one of `wanted` has no agent. A restricted key may not list agents.
+async fn region_hint(
+    state: &AppState,
+    caller: &Caller,
+    wanted: &[String],
+) -> Result<Option<String>, Problem> {
+    if wanted.is_empty() || caller.monitors.is_some() {
+        return Ok(None);
+    }
+
+    let members = crate::identity::roster::members(&state.store).await?;
+    let enrolled = members
+        .iter()
+        .filter(|member| member.revoked_at_ms.is_none());
+    let known = Vec::from_iter(BTreeSet::from_iter(
+        enrolled.map(|member| member.location.region.to_ascii_lowercase()),
+    ));
+    let unknown = wanted.iter().find(|name| {
+        let filter = RegionFilter::new(std::slice::from_ref(name));
+        !known.iter().any(|region| filter.allows(region))
+    });
+
+    let fix = if known.is_empty() {
+        "enrol one first".to_owned()
+    } else {
+        format!("use {}", known.join(", "))
+    };
+    Ok(unknown.map(|name| format!("region: no agent is in `{name}`; {fix}")))
+}
+
 fn set_time(page: &mut Page, time: Time) {
     let details = page.statuses.iter_mut().flat_map(|it| &mut it.detail);
     details.for_each(|detail| detail.status.as_of = time);
@@ -80,12 +117,12 @@ fn parse_region(text: &str) -> Result<String, String> {
     region.ok_or_else(|| quoted(text, fault))
 }
 
-fn cursor(name: &str) -> String {
+pub(super) fn cursor(name: &str) -> String {
     URL_SAFE_NO_PAD.encode(format!("{CURSOR_PREFIX}{name}"))
 }
 
 /// Returns the name after which a page starts.
-fn parse_cursor(text: &str) -> Result<Arc<str>, &'static str> {
+pub(super) fn parse_cursor(text: &str) -> Result<Arc<str>, &'static str> {
     let bytes = URL_SAFE_NO_PAD.decode(text).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let name = text.strip_prefix(CURSOR_PREFIX);

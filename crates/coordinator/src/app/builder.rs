@@ -31,6 +31,7 @@ use crate::identity::certificates::ApiCertificate;
 pub(crate) struct Settings {
     pub(crate) base: Config,
     pub(crate) acme: Option<Acme>,
+    pub(crate) described: Vec<String>,
     pub(crate) groups_storms: bool,
     pub(crate) notification_proxy: Option<NotificationProxy>,
     pub(crate) probe_proxy: Option<agent::ProbeProxy>,
@@ -83,6 +84,7 @@ impl From<Config> for Settings {
         Self {
             base,
             acme: None,
+            described: Vec::new(),
             groups_storms: true,
             shares_http_listen: false,
             notification_proxy: None,
@@ -247,6 +249,12 @@ impl Coordinator {
             ),
             _ => Ok(()),
         }
+    }
+
+    /// Sets the lines that `GET /api/v1/settings` returns for bug reports. They must hold no secret.
+    pub fn with_described_settings(mut self, lines: Vec<String>) -> Self {
+        self.settings.described = lines;
+        self
     }
 
     /// Runs the coordinator until `shutdown` is cancelled. A replica then hands its shards to the

@@ -97,6 +97,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
     let metrics = wiring.metrics(&parts, &clients, &diagnostics, &features);
     Ok(AppState {
         options: HandlerOptions {
+            described_settings: config.described.clone(),
             public_summary: config.public_summary,
             endpoint: config.agent_endpoint(grpc),
             is_replica: wiring.owners.is_some(),
@@ -113,6 +114,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
         resources,
         features,
         metrics,
+        reports: Semaphore::new(1),
         backups: Arc::new(Semaphore::new(1)),
     })
 }

@@ -64,6 +64,40 @@ pub(crate) async fn recent(
     Ok(decoded.collect())
 }
 
+/// Returns a monitor's transitions since the last one before `from`, oldest first. Also returns
+/// whether some of those have been evicted.
+pub(crate) async fn since(
+    store: &DynStore,
+    monitor: &MonitorId,
+    from: Ms,
+) -> Result<(Vec<Transition>, bool), StoreError> {
+    let mut limit = 8;
+    loop {
+        let rows = store.transitions(monitor, limit).await?;
+        let mut found = Vec::new();
+        let mut is_complete = false;
+        for transition in rows
+            .iter()
+            .filter_map(|(seq, bytes)| decode(monitor, *seq, bytes))
+        {
+            is_complete = transition.at < from;
+            found.push(transition);
+            if is_complete {
+                break;
+            }
+        }
+
+        if is_complete || rows.len() < limit || limit == store::MAX_TRANSITIONS {
+            found.reverse();
+            return Ok((
+                found,
+                !is_complete && rows.last().is_some_and(|(seq, _)| *seq > 1),
+            ));
+        }
+        limit = (limit * 12).min(store::MAX_TRANSITIONS);
+    }
+}
+
 /// Returns the transitions that a monitor's evaluator needs in order to resume, newest first.
 pub(super) async fn history(
     store: &DynStore,

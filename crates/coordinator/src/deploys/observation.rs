@@ -62,6 +62,7 @@ impl Deploys {
                     watch.discard_widgets(agent);
                 }
             }
+            Stored::Confirmation(_) => {}
             Stored::SelfTest { agent, of_seq } => watch.handle_self_test(agent, of_seq),
         };
         cursor.read(&self.store, monitor, now_ms, handle).await?;

@@ -30,7 +30,7 @@ const UPLOAD_DELAY_MS: u64 = 600_000;
 /// Number of records, of any monitor, after which [`read_prompt`] stops.
 const MAX_PROMPT_RECORDS: usize = 50_000;
 
-/// A scheduled probe. The extra probes of gates are included, and confirmations are not.
+/// A probe. The functions that visit only this type omit confirmations, and include the probes of gates.
 #[derive(Debug)]
 pub(crate) struct StoredProbe<'a> {
     pub(crate) from: &'a Provenance,
@@ -59,6 +59,8 @@ impl StoredProbe<'_> {
 #[derive(Debug)]
 pub(crate) enum Stored<'a> {
     Probe(StoredProbe<'a>),
+    /// A probe that checked a suspected failure.
+    Confirmation(StoredProbe<'a>),
     /// The agent has run the self-test for its failed probe with this sequence number.
     SelfTest {
         agent: &'a str,
@@ -113,7 +115,7 @@ pub(crate) async fn read(
     let mut cursor = EvidenceCursor::new(range.start);
     let visit = |record: Stored<'_>| match record {
         Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
-        Stored::Probe(_) | Stored::SelfTest { .. } => {}
+        Stored::Probe(_) | Stored::Confirmation(_) | Stored::SelfTest { .. } => {}
     };
     cursor.read(store, monitor, until_ms, visit).await
 }
@@ -128,7 +130,7 @@ pub(crate) async fn read_prompt(
 ) -> Result<(), StoreError> {
     let mut visit = |record: Stored<'_>| match record {
         Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
-        Stored::Probe(_) | Stored::SelfTest { .. } => {}
+        Stored::Probe(_) | Stored::Confirmation(_) | Stored::SelfTest { .. } => {}
     };
     let (mut after, mut records) = (None, 0);
     while records < MAX_PROMPT_RECORDS {
@@ -160,7 +162,7 @@ pub(crate) async fn read_newest(
 ) -> Result<u64, StoreError> {
     let mut visit = |record: Stored<'_>| match record {
         Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
-        Stored::Probe(_) | Stored::SelfTest { .. } => {}
+        Stored::Probe(_) | Stored::Confirmation(_) | Stored::SelfTest { .. } => {}
     };
     let last = EvidenceKey::hour_of(range.end.saturating_add(UPLOAD_DELAY_MS));
     let mut records = 0;
@@ -208,12 +210,16 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
         };
         if let Some(Kind::Outcome(probe)) = &record.kind
             && probe.monitor_id == monitor
-            && probe.confirmation_id.is_empty()
             && probe.total_us <= MAX_PROBE_US
             && let Some(at_ms) = by_age(from, &record.other_boot_id, probe.started_at_us)
             && let Ok(outcome) = convert::outcome_from(probe)
         {
-            visit(Stored::Probe(StoredProbe {
+            let kind = if probe.confirmation_id.is_empty() {
+                Stored::Probe
+            } else {
+                Stored::Confirmation
+            };
+            visit(kind(StoredProbe {
                 from,
                 seq: *seq,
                 at_ms,

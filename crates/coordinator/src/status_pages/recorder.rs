@@ -131,6 +131,15 @@ impl Recorder {
         }
     }
 
+    pub(super) fn gaps(&self) -> Gaps {
+        self.gaps.lock().clone()
+    }
+
+    /// Returns the log of a monitor that is, or was, on a page.
+    pub(super) async fn log(&self, monitor: &str) -> Option<Log> {
+        self.state.lock().await.logs.get(monitor).cloned()
+    }
+
     /// Calls `read` with the present view of a page.
     pub(super) async fn view<T>(&self, page: &Spec, now: Ms, read: impl FnOnce(View) -> T) -> T {
         let state = self.state.lock().await;

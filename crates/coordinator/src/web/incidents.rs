@@ -15,7 +15,7 @@ use axum::Extension;
 use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
-use pages::internal::{IncidentDetailPage, MarkedIncidentsPage};
+use pages::internal::{IncidentDetailPage, IncidentFilters, MarkedIncidentsPage};
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
@@ -37,12 +37,25 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         ("after", visit.query.get("after")),
         ("limit", "50"),
     ];
+    let filters = IncidentFilters {
+        search: visit.query.get("search"),
+        severity: visit.query.get("severity"),
+        kind: visit.query.get("kind"),
+        from: visit.time("from")?,
+        to: visit.time("to")?,
+    };
+
     let mut list: IncidentList = visit
         .api
-        .get(&with_query("/incidents", &parameters))
+        .get(&(with_query("/incidents", &parameters) + &filters.query()))
         .await?;
     visit.retitle(&mut list.incidents);
-    let url = visit.url("/ui/incidents", &["state", "monitor", "after"]);
+    let url = visit.url(
+        "/ui/incidents",
+        &[
+            "state", "monitor", "after", "search", "severity", "kind", "from", "to",
+        ],
+    );
     let frame = visit.frame(&url).await?;
     let marks = visit.state().features.incidents.false_alarms().await?;
     let marked = list
@@ -61,6 +74,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     visit.render(&MarkedIncidentsPage {
         page,
         false_alarms: &false_alarms,
+        filters,
     })
 }
 

@@ -94,6 +94,7 @@ async fn page(visit: Visit, name: &str) -> Page {
         network_findings: &findings.network_findings,
         addresses: &findings.addresses,
         widgets: findings.widgets.as_ref(),
+        observed_percent: observed(&visit, id, period).await,
         page,
         reviews: &reviews,
         tab: Some(tab),
@@ -108,6 +109,14 @@ async fn page(visit: Visit, name: &str) -> Page {
         probes: probes.as_ref().map(probes::Loaded::view),
         recipients: Some(&recipients),
     })
+}
+
+async fn observed(visit: &Visit, monitor: &model::MonitorId, period: Period) -> Option<f64> {
+    let pages = &visit.state().features.status_pages;
+    pages
+        .observed(monitor, unix_ms(period.from.0)..unix_ms(period.to.0))
+        .await
+        .ok()
 }
 
 /// Returns the routes for the tab that shows them. The rest of the page works without them.

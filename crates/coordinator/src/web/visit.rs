@@ -133,6 +133,15 @@ impl Visit {
         with_query(path, &parameters.collect::<Vec<_>>())
     }
 
+    /// Returns the time in a query parameter. Without an offset, it is in UTC.
+    pub(super) fn time(&self, name: &str) -> Result<Option<api_types::Time>, Failure> {
+        let text = self.query.get(name);
+        (!text.is_empty())
+            .then(|| pages::internal::Period::time(name, text))
+            .transpose()
+            .map_err(Failure::bad_request)
+    }
+
     /// Returns whether the request is a form that was sent.
     pub(super) const fn is_submission(&self) -> bool {
         !self.form.0.is_empty()

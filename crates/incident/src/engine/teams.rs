@@ -108,7 +108,12 @@ impl Engine {
             .is_some_and(|old| team.is_disjoint(old));
         header.team = Some(team);
         self.groups.extend(index_entries(&header));
-        self.edit(id, now, |known| known.team.clone_from(&header.team));
+        self.edit(id, now, |known| {
+            if known.team.as_ref().is_some_and(Team::is_empty) {
+                known.routed_at.get_or_insert(now);
+            }
+            known.team.clone_from(&header.team);
+        });
         // The readers of a new channel have not responded. The others already have their alert,
         // unless a snooze has closed it.
         let text = "The incident is now routed to other channels";

@@ -63,19 +63,29 @@ impl Period {
         }
     }
 
+    /// Parses a time, which is in UTC unless it has an offset.
+    ///
+    /// # Errors
+    /// Returns a message that starts with `name`.
+    pub fn time(name: &str, text: &str) -> Result<Time, String> {
+        let in_utc = |_| tz::Offset::UTC.to_timestamp(text.parse::<civil::DateTime>()?);
+        let time = text.parse::<Timestamp>().or_else(in_utc);
+        time.map(Time)
+            .map_err(|_| format!("{name}: must be a time such as 2026-11-20T14:00Z"))
+    }
+
     /// Parses the ends of a period. A time without an offset is in UTC, and an empty `to` is now.
     ///
     /// # Errors
     /// Returns a message that names the parameter.
     pub fn between(from: &str, to: &str, now: Time) -> Result<Self, String> {
-        let parse = |name: &str, text: &str| {
-            let in_utc = |_| tz::Offset::UTC.to_timestamp(text.parse::<civil::DateTime>()?);
-            let time = text.parse::<Timestamp>().or_else(in_utc);
-            time.map(Time)
-                .map_err(|_| format!("{name}: must be a time such as 2026-11-20T14:00Z"))
-        };
-        let from = parse("from", from)?.max(Time::default());
-        let to = if to.is_empty() { now } else { parse("to", to)? }.min(now);
+        let from = Self::time("from", from)?.max(Time::default());
+        let to = if to.is_empty() {
+            now
+        } else {
+            Self::time("to", to)?
+        }
+        .min(now);
         if from.0.as_second() >= to.0.as_second() {
             return Err("from: must be in the past and earlier than `to`".to_owned());
         }

@@ -71,6 +71,7 @@ fn list_marks_only_false_alarms() {
         next: None,
     };
     let marked = MarkedIncidentsPage {
+        filters: crate::internal::IncidentFilters::default(),
         page,
         false_alarms: &[42],
     };

@@ -231,6 +231,7 @@ impl Site {
             network_findings: finding.as_slice(),
             addresses: addresses.as_deref().unwrap_or_default(),
             widgets: widgets.as_ref(),
+            observed_percent: Some(62.5),
             routes: None,
             reviews: &[],
             tab: None,

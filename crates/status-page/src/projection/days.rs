@@ -20,7 +20,7 @@ enum Event {
 }
 
 /// Returns a monitor's states, oldest first. No verdict holds during a gap.
-fn timeline(log: &Log, left_at: Option<Ms>, gaps: &Gaps, now: Ms) -> Vec<(Ms, Service)> {
+pub(super) fn timeline(log: &Log, left_at: Option<Ms>, gaps: &Gaps, now: Ms) -> Vec<(Ms, Service)> {
     let entries = log.entries(left_at);
     let mut events: Vec<_> = entries
         .map(|it| (it.from, Event::Entry(it.service)))

@@ -62,7 +62,7 @@ impl Gaps {
     }
 
     /// Returns all gaps up to `now`, oldest first.
-    pub(super) fn all(&self, now: Ms) -> impl Iterator<Item = Range<Ms>> {
+    pub fn all(&self, now: Ms) -> impl Iterator<Item = Range<Ms>> {
         self.past.iter().cloned().chain(self.open(now))
     }
 }

@@ -90,6 +90,12 @@ pub struct Log {
 }
 
 impl Log {
+    /// Returns the time of the oldest entry if the log is full, so that older ones may be lost.
+    #[must_use]
+    pub fn truncated_at(&self) -> Option<Ms> {
+        (self.entries.len() >= MAX_ENTRIES).then(|| self.entries[0].at)
+    }
+
     /// Applies the monitor's next transition, including those of a pause.
     pub fn handle_transition(&mut self, transition: &Transition) {
         let it = Assessment::of(transition);

@@ -1,5 +1,6 @@
 //! Formats exported rows as CSV (RFC 4180) that is safe to open in a spreadsheet.
 
+use api_types::internal::csv_text as text;
 use serde_json::Value;
 
 /// The columns for `--of evidence`. A dot separates the names of nested fields.
@@ -59,17 +60,6 @@ pub(super) fn row(columns: &[&str], row: &Value) -> String {
         }
     });
     cells.collect::<Vec<_>>().join(",") + "\r\n"
-}
-
-/// Quotes text. A spreadsheet ignores quotes when it detects formulas and numbers, so such text
-/// also gets a leading apostrophe (OWASP, "CSV Injection").
-fn text(text: &str) -> String {
-    let trimmed = text.trim();
-    let is_formula = text.starts_with(['\t', '\r', '\n'])
-        || trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-    let is_number = trimmed.parse::<f64>().is_ok();
-    let apostrophe = if is_formula || is_number { "'" } else { "" };
-    format!("\"{apostrophe}{}\"", text.replace('"', "\"\""))
 }
 
 #[cfg(test)]

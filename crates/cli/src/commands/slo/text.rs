@@ -8,7 +8,14 @@ pub(super) fn list(slos: &[SloStatus]) -> String {
     if slos.is_empty() {
         return String::new();
     }
-    let header = ["NAME", "OBJECTIVE", "ACTUAL", "BUDGET LEFT", "BURN 1H"];
+    let header = [
+        "NAME",
+        "OBJECTIVE",
+        "ACTUAL",
+        "BUDGET LEFT",
+        "BURN 1H",
+        "OBSERVED",
+    ];
     let mut rows = vec![header.map(str::to_owned)];
     rows.extend(slos.iter().map(|slo| {
         [
@@ -17,6 +24,7 @@ pub(super) fn list(slos: &[SloStatus]) -> String {
             indicator(&slo.figures),
             budget(&slo.figures),
             burn_rate(slo.burn_rate("1h")),
+            observed(&slo.figures),
         ]
     }));
     table(&rows)
@@ -48,6 +56,7 @@ pub(super) fn status(checked: &CheckedSlo) -> String {
     let reason = checked.stale_reason.iter();
     rows.extend(reason.map(|it| row("Not current", text(it))));
     rows.extend(figure_rows(&slo.figures));
+    rows.push(row("Observed", observed(&slo.figures) + " of the window"));
     rows.push(row("Burn rate", join(rates, ", ")));
     rows.extend(slo.alerts.iter().map(|it| row("Alert", alert(it))));
     if let Some(at) = slo.changed_at {
@@ -77,7 +86,10 @@ pub(super) fn check(checked: &CheckedSlo) -> String {
         format!("{} of the error budget is left", budget(figures))
     };
     let (actual, objective) = (indicator(figures), objective(slo));
-    format!("{name}: {state}; {actual} against an objective of {objective}\n")
+    format!(
+        "{name}: {state}; {actual} against an objective of {objective}, with {} of the window observed\n",
+        observed(figures)
+    )
 }
 
 pub(super) fn report(slo: &SloStatus) -> String {
@@ -88,6 +100,7 @@ pub(super) fn report(slo: &SloStatus) -> String {
     let mut summary = vec![
         row("SLO", text(&slo.name)),
         row("Month", text(&report.month) + note),
+        row("Coverage", report.coverage()),
         row("Objective", format!("{}%", slo.objective)),
     ];
     summary.extend(figure_rows(&report.figures));
@@ -129,6 +142,14 @@ fn figure_rows(figures: &SloFigures) -> [[String; 2]; 4] {
         ),
         row("Excluded", excluded.unwrap_or_else(|| "none".to_owned())),
     ]
+}
+
+fn observed(figures: &SloFigures) -> String {
+    optional(
+        figures
+            .observed_percent()
+            .map(|percent| format!("{percent}%")),
+    )
 }
 
 fn objective(slo: &SloStatus) -> String {
@@ -197,6 +218,8 @@ mod tests {
         };
         let mut docs = new.clone();
         docs.name = "docs".to_owned();
+        docs.figures.total = 43_200;
+        docs.figures.budget_minutes = 43.2;
         docs.figures.indicator = Some(99.96);
         docs.figures.budget_remaining = Some(0.6);
         docs.figures.budget_remaining_minutes = Some(25.92);
@@ -206,9 +229,9 @@ mod tests {
         });
         assert_eq!(
             list(&[docs, new]),
-            "NAME  OBJECTIVE  ACTUAL   BUDGET LEFT   BURN 1H\n\
-             docs  99.9% 30d  99.96%   60% (26 min)  0.0x\n\
-             new   99.9% 30d  no data  -             -\n"
+            "NAME  OBJECTIVE  ACTUAL   BUDGET LEFT   BURN 1H  OBSERVED\n\
+             docs  99.9% 30d  99.96%   60% (26 min)  0.0x     100%\n\
+             new   99.9% 30d  no data  -             -        0%\n"
         );
     }
 }

@@ -1,6 +1,6 @@
 //! The operations for the state of status pages.
 
-use api_types::status_pages::StatusPageStatus;
+use api_types::internal::ObservedPage;
 
 use super::OK;
 use crate::access::keys::Scope::Read;
@@ -20,6 +20,6 @@ pub(super) fn operations() -> Vec<Operation> {
             "getStatusPageStatus",
             "Get a status page's URL and the states that it shows",
         )
-        .response::<StatusPageStatus>(OK),
+        .response::<ObservedPage>(OK),
     ]
 }

@@ -99,6 +99,7 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     let config = config.check().map_err(|error| error.to_string())?;
     let (cluster, local_agent) = (cli.cluster.check(&config)?, cli.local.check(&config)?);
     let mut coordinator = Coordinator::new(config)
+        .with_described_settings(settings.effective.iter().map(describe).collect())
         .with_storm_grouping(!cli.no_storm_grouping)
         .with_pages_on_http_listen(cli.urls.pages_on_http_listen);
     if let Some(acme) = acme {
@@ -122,6 +123,19 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
         coordinator = coordinator.with_release_dir(folder);
     }
     coordinator.check()
+}
+
+/// Describes a setting for a bug report. A token may have been given where none belongs, so this
+/// hides the values of headers and the URLs of other services.
+fn describe(setting: &settings::Setting) -> String {
+    let mut shown = setting.clone();
+    if matches!(
+        shown.name.as_str(),
+        "prometheus-header" | "prometheus-url" | "acme-directory"
+    ) {
+        shown.values.fill("***".to_owned());
+    }
+    shown.to_string()
 }
 
 /// Builds the coordinator's configuration.

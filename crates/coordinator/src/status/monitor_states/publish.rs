@@ -59,20 +59,9 @@ impl State {
                 .iter()
                 .map(move |probe| (name, probe.observed, probe.widgets.as_deref()))
         });
+        let assigned = views.iter().map(|view| view.region.as_str());
         summary.widgets =
-            widgets::combine(reports.clone(), evaluator.policy().interval).map(Box::new);
-        if let Some(widgets) = &mut summary.widgets {
-            let has_report = |region: &str| {
-                reports
-                    .clone()
-                    .any(|(name, _, report)| name == region && report.is_some())
-            };
-            widgets.unchecked_regions = views
-                .iter()
-                .map(|view| view.region.clone())
-                .filter(|region| !has_report(region))
-                .collect();
-        }
+            widgets::combine(reports, assigned, evaluator.policy().interval).map(Box::new);
 
         for (_, region) in regions {
             // Agents omit an unchanged responder, so a short replay may not have restored it.

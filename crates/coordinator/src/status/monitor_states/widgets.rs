@@ -13,6 +13,7 @@ const MAX_AGE_INTERVALS: u64 = 3;
 /// of the agents find one. `probes` has the region, the start and the report of each agent's latest probe.
 pub(super) fn combine<'a>(
     probes: impl Iterator<Item = (&'a str, Instant, Option<&'a WidgetReport>)> + Clone,
+    regions: impl IntoIterator<Item = &'a str>,
     interval: Ms,
 ) -> Option<WidgetReport> {
     if probes.clone().all(|(_, _, report)| report.is_none()) {
@@ -28,6 +29,16 @@ pub(super) fn combine<'a>(
 
     let mut median = reports[(reports.len() - 1) / 2].1?.clone();
     median.regional = regional_fault(&reports, &median);
+    let has_report = |region: &str| {
+        reports
+            .iter()
+            .any(|(name, report)| *name == region && report.is_some())
+    };
+    median.unchecked_regions = regions
+        .into_iter()
+        .filter(|region| !has_report(region))
+        .map(str::to_owned)
+        .collect();
     Some(median)
 }
 
@@ -87,7 +98,7 @@ mod tests {
                 .iter()
                 .map(|(second, report)| ("eu", start + Duration::from_secs(*second), *report));
             assert_eq!(
-                combine(timed, 10_000).map(|report| report.worst()),
+                combine(timed, [], 10_000).map(|report| report.worst()),
                 expected.map(WidgetReport::worst),
                 "{probes:?}"
             );
@@ -96,6 +107,7 @@ mod tests {
         for (in_us, regions) in [(ok, Some(vec!["eu".to_owned()])), (broken, None)] {
             let report = combine(
                 [("eu", start, broken), ("us", start, in_us)].into_iter(),
+                [],
                 10_000,
             )
             .unwrap();

@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""Prints the CPU time of uptime reports, and the time to a page while they run.
+
+    benches/small_mesh/reports.py FOLDER-OF-BINARIES
+
+The folder must also have scale-bench, which generates the history.
+"""
+
+import datetime
+import statistics
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+from mesh import Mesh, Process, cpu_seconds
+
+OPTIONS = "--secrets-key-file=secrets.key", "--key-requests-per-minute=100000"
+LAST_MONTH = datetime.datetime.now(datetime.UTC).replace(day=1) - datetime.timedelta(days=1)
+READERS = 4
+paged = threading.Event()
+
+
+class Pager(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        if b'"incident.opened"' in self.rfile.read(int(self.headers["content-length"])):
+            paged.set()
+        self.send_response_only(204)
+        self.end_headers()
+
+
+def start(mesh: Mesh, monitors: int) -> Process:
+    coordinator = mesh.coordinator(*OPTIONS)
+    for number in range(monitors):
+        mesh.call("PUT", f"monitors/m{number}", {"url": f"https://m{number}.invalid/mcp"})
+    coordinator.terminate()
+    coordinator.wait()
+
+    assert mesh.start("scale-bench", "history", ".", "2", "--for-reports").wait() == 0
+    return mesh.coordinator(*OPTIONS)
+
+
+def report(mesh: Mesh) -> None:
+    path = f"report?month={LAST_MONTH:%Y-%m}"
+    page = mesh.call("GET", path)
+    assert page["monitors"][0]["outages"] and page["monitors"][0]["regions"]
+    while "next_cursor" in page:
+        page = mesh.call("GET", f"{path}&cursor={page['next_cursor']}")
+
+
+def report_cpu_seconds(mesh: Mesh, coordinator: Process) -> float:
+    before = cpu_seconds(coordinator)
+    report(mesh)
+    return cpu_seconds(coordinator) - before
+
+
+def page_seconds(mesh: Mesh) -> float:
+    """Returns the time from opening a critical incident to its arrival at the webhook."""
+    time.sleep(1.5)
+    paged.clear()
+    began = time.monotonic()
+    mesh.call("POST", "incidents", {"title": "Benchmark", "monitors": ["m0"]})
+    assert paged.wait(60)
+    return time.monotonic() - began
+
+
+def compare_pages(mesh: Mesh) -> None:
+    pager = HTTPServer(("127.0.0.1", 0), Pager)
+    threading.Thread(target=pager.serve_forever, daemon=True).start()
+    mesh.call("PUT", "channels/pager", {"type": "webhook", "url": f"http://127.0.0.1:{pager.server_port}"})
+    idle = statistics.median(page_seconds(mesh) for _ in range(5))
+
+    with ThreadPoolExecutor(READERS) as pool:
+        reports = [pool.submit(report, mesh) for _ in range(1000)]
+        busy = statistics.median(page_seconds(mesh) for _ in range(5))
+        assert not reports[-1].done()
+        pool.shutdown(cancel_futures=True)
+    print(f"a page takes {idle:.3f} s, and {busy:.3f} s during {READERS} reports")
+
+
+def main() -> None:
+    for monitors in 100, 1000:
+        with Mesh(sys.argv[1]) as mesh:
+            coordinator = start(mesh, monitors)
+            seconds = statistics.median(report_cpu_seconds(mesh, coordinator) for _ in range(3))
+            print(f"{monitors} monitors: {seconds:.2f} s of CPU time", flush=True)
+            if monitors == 1000:
+                compare_pages(mesh)
+
+
+if __name__ == "__main__":
+    main()

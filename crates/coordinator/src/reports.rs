@@ -1,0 +1,5 @@
+//! Answers questions about the past from the stored history.
+
+pub(crate) mod past_status;
+mod totals;
+pub(crate) mod uptime;

@@ -1,0 +1,74 @@
+//! The uptime report, and a monitor's status at a past time. Neither page refreshes itself.
+
+use api_types::internal::UptimeReport;
+use axum::Extension;
+use axum::extract::Path;
+use pages::internal::{PastStatusPage, ReportPage};
+
+use super::client::{encode, with_query};
+use super::visit::{Page, Visit};
+
+/// Returns `path` with the report's selection, and one more parameter.
+fn url(visit: &Visit, path: &str, extra: (&str, &str)) -> String {
+    let selection = ["monitor", "month", "from", "to"]
+        .map(|name| (name, visit.query.get(name).trim_matches([' ', ','])));
+    with_query(path, &[&selection[..], &[extra]].concat())
+}
+
+pub(super) async fn uptime(Extension(visit): Extension<Visit>) -> Page {
+    let mut report: UptimeReport = visit
+        .api
+        .get(&url(
+            &visit,
+            "/report",
+            ("cursor", visit.query.get("cursor")),
+        ))
+        .await?;
+    for monitor in &mut report.monitors {
+        if let Some(name) = visit.display_name(&monitor.monitor) {
+            monitor.monitor = name;
+        }
+    }
+
+    let next_url = report
+        .next_cursor
+        .as_deref()
+        .map(|cursor| url(&visit, "/ui/report", ("cursor", cursor)));
+    visit.render(&ReportPage {
+        frame: visit.frame("").await?,
+        report: &report,
+        monitor: visit.query.get("monitor"),
+        csv_url: &url(&visit, "/ui/report.csv", ("cursor", "")),
+        next_url: next_url.as_deref(),
+    })
+}
+
+pub(super) async fn csv(Extension(visit): Extension<Visit>) -> Page {
+    visit
+        .api
+        .fetch(&url(&visit, "/report", ("format", "csv")))
+        .await
+}
+
+pub(super) async fn past_status(
+    Extension(visit): Extension<Visit>,
+    Path(name): Path<String>,
+) -> Page {
+    let at = visit
+        .time("at")?
+        .map(|time| time.to_string())
+        .unwrap_or_default();
+    let path = format!("/monitors/{}/past-status", encode(&name));
+    let status = visit
+        .api
+        .get(&with_query(
+            &path,
+            &[("at", &at), ("within", visit.query.get("within"))],
+        ))
+        .await?;
+
+    visit.render(&PastStatusPage {
+        frame: visit.frame("").await?,
+        status: &status,
+    })
+}

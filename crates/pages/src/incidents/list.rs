@@ -1,0 +1,120 @@
+//! The list of incidents.
+
+use api_types::Time;
+use api_types::incidents::{Incident, IncidentKind};
+use askama::Template;
+
+use crate::format::{Moment as _, Number as _, Text as _, encode};
+use crate::state::{Stateful as _, Tone};
+use crate::{Frame, Notice};
+
+/// The query parameters besides `state` and `monitor`. An absent text is empty.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct IncidentFilters<'a> {
+    /// Words in the incident.
+    pub search: &'a str,
+    /// Its highest severity.
+    pub severity: &'a str,
+    /// Its kind.
+    pub kind: &'a str,
+    /// Start of the period that it overlaps.
+    pub from: Option<Time>,
+    /// End of that period.
+    pub to: Option<Time>,
+}
+
+impl IncidentFilters<'_> {
+    /// Returns the filters that are set, each as `&NAME=VALUE`.
+    #[must_use]
+    pub fn query(&self) -> String {
+        let [from, to] =
+            [self.from, self.to].map(|time| time.map(|time| time.to_string()).unwrap_or_default());
+        let all = [
+            ("search", self.search),
+            ("severity", self.severity),
+            ("kind", self.kind),
+            ("from", &from),
+            ("to", &to),
+        ];
+
+        let set = all.into_iter().filter(|(_, value)| !value.is_empty());
+        Vec::from_iter(set.map(|(name, value)| format!("&{name}={}", encode(value)))).concat()
+    }
+}
+
+/// `GET /ui/incidents?state=open|resolved&monitor=NAME&after=ID`. `open` includes acknowledged
+/// incidents.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "incidents.html")]
+pub struct IncidentsPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// One page of incidents, newest first.
+    pub incidents: &'a [Incident],
+    /// The `state` parameter, or an empty string.
+    pub state: &'a str,
+    /// The `monitor` parameter, or an empty string.
+    pub monitor: &'a str,
+    /// The value of `after` for the next page.
+    pub next: Option<&'a str>,
+}
+
+/// An [`IncidentsPage`] that marks false alarms.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "incidents.html")]
+pub struct MarkedIncidentsPage<'a> {
+    /// The rest of the page.
+    pub page: IncidentsPage<'a>,
+    /// The IDs of the incidents that are false alarms.
+    pub false_alarms: &'a [u64],
+    /// The further filters.
+    pub filters: IncidentFilters<'a>,
+}
+
+impl<'a> std::ops::Deref for MarkedIncidentsPage<'a> {
+    type Target = IncidentsPage<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.page
+    }
+}
+
+impl MarkedIncidentsPage<'_> {
+    const fn chosen(&self) -> IncidentFilters<'_> {
+        self.filters
+    }
+
+    fn is_false_alarm(&self, incident: &Incident) -> bool {
+        self.false_alarms.contains(&incident.id)
+    }
+}
+
+impl IncidentsPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn is_false_alarm(&self, _: &Incident) -> bool {
+        false
+    }
+
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    fn chosen(&self) -> IncidentFilters<'_> {
+        IncidentFilters::default()
+    }
+
+    fn url(&self, state: &str) -> String {
+        format!(
+            "/ui/incidents?state={}&monitor={}",
+            encode(state),
+            encode(self.monitor)
+        )
+    }
+
+    /// Returns the unresolved incidents, most severe first, and the resolved ones, with headings.
+    fn groups(&self) -> impl Iterator<Item = (&'static str, Vec<&Incident>)> {
+        let (resolved, mut open): (Vec<_>, Vec<_>) =
+            self.incidents.iter().partition(|i| i.is_resolved());
+        open.sort_by_key(|incident| incident.tone());
+        [("Open", open), ("Resolved", resolved)]
+            .into_iter()
+            .filter(|(_, group)| !group.is_empty())
+    }
+}
