@@ -12,6 +12,7 @@ mod eviction;
 mod fallback;
 mod lane;
 mod totals;
+mod trims;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -96,6 +97,7 @@ pub(crate) struct Spool {
     totals: Totals,
     changes: VecDeque<(Ticket, Change, bool)>,
     waiting: VecDeque<PendingWrite>,
+    trims: trims::Deferred,
     ticket: Ticket,
     /// The last change submitted to the disk, and the last one that it has committed.
     submitted: Ticket,
@@ -121,6 +123,7 @@ impl Spool {
             totals: Totals::default(),
             changes: VecDeque::new(),
             waiting: VecDeque::new(),
+            trims: trims::Deferred::default(),
             ticket: 0,
             submitted: 0,
             committed: 0,
@@ -231,6 +234,8 @@ impl Spool {
         } else {
             state.durable = state.end;
         }
+
+        self.trim_after(trims::SHARED_DELAY);
         seq
     }
 
@@ -342,27 +347,6 @@ impl Spool {
             return Lookup::InMemory(first, records.collect());
         }
         Lookup::OnDisk(span)
-    }
-
-    /// Deletes the acknowledged records below `end`. `lost` is the coordinator's count of lost
-    /// records for the whole lane.
-    pub(crate) fn release(&mut self, lane: u16, end: u64, lost: u64) {
-        let Some(state) = self.lanes.get_mut(&lane) else {
-            return;
-        };
-        let is_change = self.totals.track(state, |state| {
-            let has_advanced = state.release(end);
-            std::mem::replace(&mut state.lost, lost) != lost || has_advanced
-        });
-        let released = state.released;
-        if is_change {
-            let trim = Change::Trim {
-                lane,
-                released,
-                lost,
-            };
-            self.change(trim, false);
-        }
     }
 
     /// Returns the lanes that have ever held a record.

@@ -125,6 +125,7 @@ impl Core {
     /// Flushes pending changes and closes the disk. Gives up after [`CLOSE_TIMEOUT`].
     pub(super) async fn close(mut self, mut inbox: Inbox) {
         let deadline = tokio::time::Instant::now() + CLOSE_TIMEOUT;
+        self.spool.trim();
         while self.persistence.disk().is_some() && self.spool.is_waiting() {
             self.persist(now());
             match tokio::time::timeout_at(deadline, inbox.disk.recv()).await {

@@ -82,9 +82,14 @@ impl Checkpoint {
         let bytes = self.encode_to_vec();
         let checksum = xxh3_64(&bytes).to_be_bytes();
         let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
+        // Truncating first would allocate a new block each time.
+        options.write(true).create(true).truncate(false).mode(0o600);
         let mut file = options.open(folder.join(FILE_NAME))?;
         file.write_all(&[&checksum[..], &bytes].concat())?;
+        let length = (checksum.len() + bytes.len()) as u64;
+        if file.metadata()?.len() > length {
+            file.set_len(length)?;
+        }
         file.sync_data()
     }
 

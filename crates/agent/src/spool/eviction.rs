@@ -13,6 +13,7 @@ impl Spool {
     /// Otherwise returns 0.
     pub(crate) fn handle_time(&mut self, now: u64) -> u64 {
         self.now = self.now.max(now);
+        self.trim_after(super::trims::MAX_DELAY);
         if self.now < self.next_expiry_check {
             return 0;
         }
