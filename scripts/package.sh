@@ -29,7 +29,7 @@ trap 'rm -rf "$stage"' EXIT
 root=$stage/parallax
 mkdir -p "$root/etc" "$root/man"
 cp -r deploy/debian "$root/debian"
-cp deploy/systemd/*.service "$root/debian/"
+cp deploy/systemd/*.{service,timer} "$root/debian/"
 cp deploy/examples/{agent,coordinator}.toml "$root/etc/"
 cat > "$root/debian/changelog" <<END
 parallax ($version) stable; urgency=medium
