@@ -66,7 +66,8 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
 /// Returns the fix for a text that is not a valid duration.
 #[must_use]
 pub fn hint(text: &str) -> String {
-    let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+    let is_number =
+        text.bytes().all(|byte| byte.is_ascii_digit()) && parse(&format!("{text}s")).is_ok();
     let compact = text.replace(' ', "").to_ascii_lowercase();
     match parse(&compact) {
         Ok(Duration::ZERO) => "use a duration longer than zero, such as 10s".to_owned(),
@@ -74,6 +75,10 @@ pub fn hint(text: &str) -> String {
             "units are lower case: use m for minutes, and 30d for a month".to_owned()
         }
         Ok(_) => format!("units are lower case and follow the number without a space: {compact}"),
+        // Other monitors export milliseconds.
+        Err(_) if is_number && text.ends_with("000") => {
+            format!("add a unit, such as {text}ms for milliseconds")
+        }
         Err(_) if is_number => format!("add a unit, such as {text}s for seconds"),
         Err(_) if text.contains(['.', ',']) => {
             "use whole numbers with a smaller unit, such as 1m30s or 1500ms".to_owned()
@@ -132,6 +137,8 @@ mod tests {
     fn errors_name_the_cause() {
         let table = [
             ("60", "add a unit, such as 60s"),
+            ("60000", "add a unit, such as 60000ms"),
+            ("99999999999999999999999", "use whole numbers"),
             ("1.5h", "use whole numbers with a smaller unit"),
             ("10 S", "without a space: 10s"),
             ("1M", "m for minutes"),

@@ -17,6 +17,25 @@ pub const MAX_URL_BYTES: usize = 2048;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TargetUrl(Url);
 
+/// Advises a scheme only if that is all that `text` lacks.
+fn without_scheme(text: &str, shown: String) -> TargetUrlError {
+    let is_host = |host: &str| {
+        host.chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || "-._[:]".contains(letter))
+    };
+    let is_fix = |url: Url| {
+        url.host_str().is_some_and(is_host)
+            && url.username().is_empty()
+            && !url.path().starts_with("//")
+    };
+
+    if !text.starts_with('/') && Url::parse(&format!("https://{text}")).is_ok_and(is_fix) {
+        TargetUrlError::NoScheme(shown)
+    } else {
+        TargetUrlError::Malformed(format!("`{shown}` does not start with https://"))
+    }
+}
+
 /// The error for an invalid target URL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TargetUrlError {
@@ -86,7 +105,7 @@ impl FromStr for TargetUrl {
         let mut url = match Url::parse(text) {
             Ok(url) => url,
             Err(url::ParseError::RelativeUrlWithoutBase) => {
-                return Err(TargetUrlError::NoScheme(shown()));
+                return Err(without_scheme(text, shown()));
             }
             Err(error) => {
                 return Err(TargetUrlError::Malformed(format!("`{}`: {error}", shown())));
@@ -96,7 +115,7 @@ impl FromStr for TargetUrl {
             // `mcp.example.com:443/mcp` parses as scheme `mcp.example.com`.
             return Err(
                 if url.scheme().contains('.') || url.scheme() == "localhost" {
-                    TargetUrlError::NoScheme(shown())
+                    without_scheme(text, shown())
                 } else {
                     TargetUrlError::Scheme(url.scheme().to_owned())
                 },
@@ -235,7 +254,11 @@ mod tests {
             ),
             (
                 "https//u:hunter2@x/",
-                "url: `https//***@x/` has no scheme; use https://https//***@x/",
+                "url: `https//***@x/` does not start with https://; use a URL such as https://mcp.example.com/mcp",
+            ),
+            (
+                "docs=https://x/",
+                "url: `docs=https://x/` does not start with https://; use a URL such as https://mcp.example.com/mcp",
             ),
             (
                 "u:hunter2@x",

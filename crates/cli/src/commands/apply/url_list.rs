@@ -138,7 +138,37 @@ fn name_of(cell: &str) -> Option<MonitorId> {
         .ok()
 }
 
+/// Like [`name_of`], but drops punctuation.
+fn slug(title: &str) -> Option<MonitorId> {
+    let words = title
+        .split(|letter: char| {
+            letter.is_whitespace() || letter.is_ascii_punctuation() || "–—’·".contains(letter)
+        })
+        .filter(|word| !word.is_empty());
+    name_of(&Vec::from_iter(words).join("-"))
+}
+
 impl Row {
+    /// Names a row after its title, or else its URL. A monitor that exists keeps its name.
+    fn derived_name(
+        &self,
+        known: &mut KnownMonitors,
+        is_reserved: impl Fn(&MonitorId) -> bool,
+    ) -> MonitorId {
+        let by_url = known.name_for(&self.spec.url, &is_reserved);
+        let is_usable = |name: &MonitorId| match known.get(name) {
+            Some(stored) => stored
+                .definition()
+                .is_some_and(|spec| spec.url == self.spec.url),
+            None => true,
+        };
+
+        let by_title = self.spec.options.display_name.as_deref().and_then(slug);
+        by_title
+            .filter(|name| known.get(&by_url).is_none() && !is_reserved(name) && is_usable(name))
+            .unwrap_or(by_url)
+    }
+
     fn new(file: &str, line: u64, cells: &Cells) -> Result<Self, String> {
         // Parsed labels take many times the memory of their text, so check the size first.
         if cells.values().map(String::len).sum::<usize>() > MAX_MONITOR_BYTES {
@@ -250,7 +280,7 @@ pub(super) async fn add_changes(
                 let id = row
                     .name
                     .clone()
-                    .unwrap_or_else(|| known.name_for(&row.spec.url, is_reserved));
+                    .unwrap_or_else(|| row.derived_name(&mut known, is_reserved));
                 if used.insert(id.clone()) {
                     row.to_change(id, &known)
                 } else {
@@ -267,5 +297,21 @@ pub(super) async fn add_changes(
         Ok(())
     } else {
         Err(Error::Files(problems))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_name_drops_punctuation_but_no_letter() {
+        for (title, name) in [
+            ("Stats (EU)", Some("stats-eu")),
+            ("Team\u{a0}Handbook", Some("team-handbook")),
+            ("Zürich", None),
+            ("Zu\u{308}rich", None),
+            ("?", None),
+        ] {
+            assert_eq!(super::slug(title), name.map(|name| name.parse().unwrap()));
+        }
     }
 }

@@ -68,6 +68,7 @@ pub(super) fn read(server: &Node, placeholders: Placeholders<'_>) -> Result<Remo
         }
         let near = fields
             .keys()
+            .filter(|name| !URL_FIELDS.contains(&name.as_str()))
             .find(|name| input::suggest::nearest(name, &URL_FIELDS).is_some());
         let fix = near.map_or_else(
             || "set it to the URL of the MCP server".to_owned(),

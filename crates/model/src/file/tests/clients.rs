@@ -281,6 +281,7 @@ fn a_broken_entry_is_reported_without_secrets_and_stops_no_other() {
     let table = [
         (r#""s3cret""#, "must be a map"),
         (r#"{"URL": "https://b/"}"#, "rename `URL` to `url`"),
+        (r#"{"type": "http", "url": ""}"#, "set it to the URL"),
         (r#"{"url": "b.example/?key=s3cret"}"#, "has no scheme"),
         (
             r#"{"url": "https://b/", "url": "https://c/"}"#,

@@ -52,8 +52,52 @@ pub(super) fn parse(text: &str) -> Sheet {
         .filter_map(|delimiter| Header::find(&text, delimiter));
     match headers.max_by_key(|header| header.cell_count) {
         Some(header) => table(&text, &header),
-        None => lines(&text),
+        None => {
+            let mut sheet = lines(&text);
+            if sheet.rows.iter().any(|(_, row)| row.is_err())
+                && let Some((line, heading)) = DELIMITERS
+                    .into_iter()
+                    .find_map(|delimiter| other_url_heading(&text, delimiter))
+            {
+                sheet.rows = vec![(
+                    line,
+                    Err(format!(
+                        "has no column `url`; rename the column `{heading}` to `url`"
+                    )),
+                )];
+            }
+            sheet
+        }
     }
+}
+
+/// Returns the line and the text of the cell above the first URL, if that is in the second row of a table.
+fn other_url_heading(text: &str, delimiter: u8) -> Option<(u64, String)> {
+    let mut records = Records::new(text, delimiter);
+    records.read()?;
+    let index = records
+        .read()
+        .filter(|row| row.width() > 1)?
+        .cells()
+        .position(is_url)?;
+
+    let mut records = Records::new(text, delimiter);
+    let header = records
+        .read()
+        .filter(|row| row.width() > 1 && !has_url(row) && !is_comment_or_empty(row))?;
+    let heading = header.cells().nth(index).filter(|cell| !cell.is_empty())?;
+    Some((header.line, model::text::line(heading, 64)))
+}
+
+fn is_url(cell: &str) -> bool {
+    cell.starts_with("http") && cell.contains("://")
+}
+
+/// Returns whether a line opens or closes a code block in Markdown.
+fn is_fence(line: &str) -> bool {
+    line.trim()
+        .strip_prefix("```")
+        .is_some_and(|language| language.chars().all(char::is_alphabetic))
 }
 
 fn column(heading: &str) -> Option<&'static str> {
@@ -71,15 +115,14 @@ fn is_header(record: &Record<'_>) -> bool {
 }
 
 fn has_url(record: &Record<'_>) -> bool {
-    record
-        .cells()
-        .any(|cell| cell.starts_with("http") && cell.contains("://"))
+    record.cells().any(is_url)
 }
 
 fn is_comment_or_empty(record: &Record<'_>) -> bool {
     // `#N/A` and `#1` are values.
     let first = record.cell(0);
     first.starts_with("# ")
+        || is_fence(record.raw)
         || first.starts_with('#') && !has_url(record)
         || record.cells().all(str::is_empty)
 }
@@ -198,7 +241,7 @@ fn lines(text: &str) -> Sheet {
     let rows = (1..).zip(text.lines()).filter_map(|(number, line)| {
         let line = line.split(" #").next()?.split("\t#").next()?;
         let url = clean(trim(line).trim_matches(separators));
-        if url.is_empty() || url.starts_with('#') {
+        if url.is_empty() || url.starts_with('#') || is_fence(line) {
             return None;
         }
         let is_quoted = trim(line).starts_with('"') && !url.contains('"');
@@ -227,6 +270,8 @@ mod tests {
                 "sep=;\r\nOur servers;\r\n;\r\nNotes; URL \r\n\r\n\"a;\r\nb\";https://a.example/mcp",
                 6,
             ),
+            ("```csv\nurl\nhttps://a.example/mcp\n```\n", 3),
+            ("```\nhttps://a.example/mcp\n```", 2),
             ("url,a\n url ,a\nhttps://a.example/mcp\n", 3),
             ("#\turl\r#1\thttps://a.example/mcp\r", 2),
             ("\"https://a.example/mcp\",,\n", 1),
@@ -234,6 +279,15 @@ mod tests {
             let cells = Cells::from([("url", "https://a.example/mcp".to_owned())]);
             assert_eq!(parse(text).rows, [(line, Ok(cells))], "{text}");
         }
+    }
+
+    #[test]
+    fn one_error_names_the_column_to_rename() {
+        let rows = parse("ID;URL/IP\n1;https://a.example/mcp\n2;https://b.example/mcp").rows;
+        assert!(
+            matches!(&rows[..], [(1, Err(error))] if error.contains("rename the column `URL/IP`")),
+            "{rows:?}"
+        );
     }
 
     #[test]
