@@ -387,6 +387,7 @@ async fn plant_channels(mesh: &Mesh, secrets: &mut Secrets) {
         "pagerduty": { "type": "pagerduty", "routing_key": CHANNEL, "base_url": base },
         "teams": { "type": "teams", "url": url },
         "discord": { "type": "discord", "url": url },
+        "chat": { "type": "google_chat", "url": url },
         "telegram": {
             "type": "telegram", "token": format!("1:{CHANNEL}"), "chat_id": "1", "base_url": base,
         },

@@ -4,6 +4,7 @@
 pub(crate) mod alertmanager;
 mod discord;
 mod email;
+mod google_chat;
 mod ntfy;
 pub(crate) mod pagerduty;
 mod slack;
@@ -12,6 +13,7 @@ mod telegram;
 pub(crate) mod webhook;
 
 use resource::ChannelSpec;
+use resource::internal::GoogleChatSpec;
 
 use crate::capabilities::{Capabilities, Pacing};
 use crate::context::Context;
@@ -27,6 +29,7 @@ use crate::transport::Transport;
 /// the API can point them at a private address, and such a network often has no public DNS.
 pub(crate) const SERVICE_DOMAINS: &[&[&str]] = &[
     slack::DOMAINS,
+    google_chat::DOMAINS,
     pagerduty::DOMAINS,
     teams::DOMAINS,
     discord::DOMAINS,
@@ -98,6 +101,10 @@ pub(crate) fn descriptor(spec: &ChannelSpec) -> &dyn Descriptor {
 }
 
 pub(crate) async fn send(spec: &ChannelSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
+    if let Some(spec) = GoogleChatSpec::within(spec) {
+        return google_chat::send(&spec, job).await;
+    }
+
     match spec {
         ChannelSpec::Slack(spec) => slack::send(spec, job, state).await,
         ChannelSpec::PagerDuty(spec) => pagerduty::send(spec, job, state).await,

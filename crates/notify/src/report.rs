@@ -60,7 +60,11 @@ fn merge<'a>(
         let channel = resources.channels.get(&found.channel);
         let mut recipient = wire::Recipient::new(state);
         recipient.channel = name.cloned();
-        recipient.channel_type = channel.map(|it| it.spec.channel_type().to_string());
+        recipient.channel_type = channel.map(|channel| {
+            resource::internal::Service::of(&channel.spec)
+                .as_str()
+                .to_owned()
+        });
         recipient.routes = Some(Vec::from_iter(found.route.clone()));
         recipient.after = found.after;
         recipient.last_success_at = health.and_then(|it| it.last_success_at);

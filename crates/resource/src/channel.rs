@@ -5,9 +5,11 @@
 mod alertmanager;
 mod discord;
 pub(crate) mod email;
+pub(crate) mod google_chat;
 mod ntfy;
 mod pagerduty;
 mod secrets;
+pub(crate) mod service;
 mod slack;
 mod teams;
 pub(crate) mod telegram;
@@ -17,14 +19,16 @@ mod webhook;
 use model::fields;
 use model::monitor::{FieldError, Secret};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 pub use self::alertmanager::AlertmanagerSpec;
 pub use self::discord::DiscordSpec;
 pub use self::email::EmailSpec;
+use self::google_chat::GoogleChatSpec;
 pub use self::ntfy::NtfySpec;
 pub use self::pagerduty::PagerDutySpec;
+use self::service::Service;
 pub use self::slack::SlackSpec;
 pub use self::teams::TeamsSpec;
 pub use self::telegram::TelegramSpec;
@@ -60,8 +64,8 @@ model::closed_words! {
 }
 
 /// A destination for notifications. `type` selects the service and the other fields.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(tag = "type", rename_all = "lowercase")]
+#[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[schemars(tag = "type", rename_all = "lowercase", transform = google_chat::describe)]
 pub enum ChannelSpec {
     /// Slack, through an incoming webhook or a bot token.
     Slack(SlackSpec),
@@ -120,7 +124,7 @@ impl ChannelType {
 }
 
 impl ChannelSpec {
-    /// Returns the service that the channel sends to.
+    /// Returns the service that the channel sends to. Google Chat counts as Slack.
     #[must_use]
     pub const fn channel_type(&self) -> ChannelType {
         match self {
@@ -166,12 +170,12 @@ impl ChannelSpec {
 
     /// Reads the fields of a channel. Serde's tagged enums would lose the path of an invalid field.
     pub(crate) fn decode(mut map: Map<String, Value>) -> Result<Self, FieldError> {
-        let types: Vec<&str> = ChannelType::ALL.iter().map(|t| t.as_str()).collect();
+        let types: Vec<&str> = Service::all().map(Service::as_str).collect();
         let Some(Value::String(word)) = map.remove("type") else {
             let detail = format!("is required; use one of: {}", types.join(", "));
             return Err(FieldError::new("/type", detail));
         };
-        let Ok(channel_type) = model::closed::spelling(&word, &types).parse() else {
+        let Some(channel_type) = Service::named(model::closed::spelling(&word, &types)) else {
             let hint = input::suggest::hint(&word, &types, "types");
             return Err(FieldError::new("/type", format!("unknown type; {hint}")));
         };
@@ -185,15 +189,18 @@ impl ChannelSpec {
         let value = fields.map(|(name, value)| (without_secret(name), value));
         let value: Value = value.collect();
         let spec = match channel_type {
-            ChannelType::Slack => fields::read(value).map(Self::Slack),
-            ChannelType::PagerDuty => fields::read(value).map(Self::PagerDuty),
-            ChannelType::Teams => fields::read(value).map(Self::Teams),
-            ChannelType::Discord => fields::read(value).map(Self::Discord),
-            ChannelType::Telegram => fields::read(value).map(Self::Telegram),
-            ChannelType::Ntfy => fields::read(value).map(Self::Ntfy),
-            ChannelType::Email => fields::read(value).map(Self::Email),
-            ChannelType::Webhook => fields::read(value).map(Self::Webhook),
-            ChannelType::Alertmanager => fields::read(value).map(Self::Alertmanager),
+            Service::Released(ChannelType::Slack) => fields::read(value).map(Self::Slack),
+            Service::Released(ChannelType::PagerDuty) => fields::read(value).map(Self::PagerDuty),
+            Service::Released(ChannelType::Teams) => fields::read(value).map(Self::Teams),
+            Service::Released(ChannelType::Discord) => fields::read(value).map(Self::Discord),
+            Service::Released(ChannelType::Telegram) => fields::read(value).map(Self::Telegram),
+            Service::Released(ChannelType::Ntfy) => fields::read(value).map(Self::Ntfy),
+            Service::Released(ChannelType::Email) => fields::read(value).map(Self::Email),
+            Service::Released(ChannelType::Webhook) => fields::read(value).map(Self::Webhook),
+            Service::Released(ChannelType::Alertmanager) => {
+                fields::read(value).map(Self::Alertmanager)
+            }
+            Service::GoogleChat => fields::read(value).map(GoogleChatSpec::into_channel),
         };
         let options: &[&str] = if channel_type.is_for_people() {
             &["ack_links", "time_zone"]
@@ -203,6 +210,13 @@ impl ChannelSpec {
         let mut spec = spec
             .map_err(|error| error.with_valid_fields(options))
             .map_err(|error| field_error(&error))?;
+        if Service::of(&spec) != channel_type {
+            return Err(FieldError::new(
+                "/base_url",
+                "applies only with `token`; remove it",
+            ));
+        }
+
         // Secrets that were read from a file or pasted often end with a newline.
         for (_, secret) in spec.settings_mut().secrets_mut() {
             *secret = Secret::new(secret.expose().trim());

@@ -206,3 +206,22 @@ async fn the_reference_verifier_accepts_each_secret_and_no_other() {
     let error = real::verify_webhooks(&real, &unknown, &requests).unwrap_err();
     assert!(error.contains("No matching signature"), "{error}");
 }
+
+#[tokio::test]
+async fn google_chat_gets_only_text_without_mentions() {
+    let (receiver, _) = Channel::to(Service::Webhook).await;
+    let url = format!(
+        "http://{}/v1/spaces/AAAA/messages?key=k&token=t",
+        receiver.address()
+    );
+    let mut channel = Channel::new(json!({ "type": "google_chat", "url": url }));
+
+    channel
+        .send(&about(Change::Opened, filled_with("<users/all>", 2)))
+        .await;
+
+    let body = receiver.requests().remove(0).json;
+    let text = body["text"].as_str().unwrap();
+    assert_eq!(body, json!({ "text": text }));
+    assert!(text.contains("users/all") && !text.contains('<'), "{text}");
+}

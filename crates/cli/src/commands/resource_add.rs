@@ -3,7 +3,8 @@
 use api_types::resources::Resource;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use resource::{ChannelType, Kind};
+use resource::Kind;
+use resource::internal::Service;
 use serde_json::{Map, Value, json};
 
 use super::resource::{NO_SUCH_RESOURCE, path};
@@ -50,7 +51,7 @@ pub(crate) struct AddChannelArgs {
 }
 
 fn channel_types() -> PossibleValuesParser {
-    PossibleValuesParser::new(ChannelType::ALL.iter().map(|kind| kind.as_str()))
+    PossibleValuesParser::new(Service::all().map(Service::as_str))
 }
 
 /// Arguments of `parallax route add`.

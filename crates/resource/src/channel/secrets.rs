@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::monitor::{FieldError, Secret, restore_secrets};
 
-use super::ChannelSpec;
+use super::{ChannelSpec, Service};
 
 impl ChannelSpec {
     /// Returns every secret that is set, by its JSON Pointer.
@@ -32,7 +32,7 @@ impl ChannelSpec {
         let is_new_url = url != stored_url && url.is_some_and(|url| !url.is_hidden());
         let is_new_base = self.settings().base_url() != stored.settings().base_url();
         let fields = [
-            ("type", self.channel_type() != stored.channel_type()),
+            ("type", Service::of(self) != Service::of(stored)),
             ("base_url", is_new_base),
             ("url", is_new_url),
         ];

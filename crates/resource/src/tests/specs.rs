@@ -279,3 +279,29 @@ fn other_kinds_have_defaults_and_reject_invalid_values() {
         assert_rejects(Kind::StatusPage, &page, case);
     }
 }
+
+#[test]
+fn google_chat_keeps_its_type_and_has_no_field_of_slack() {
+    let given = json!({ "type": "google_chat", "url": URL });
+    let spec = Spec::read(Kind::Channel, given.clone()).unwrap();
+    assert_eq!(spec.to_json_with_secrets(), given);
+    assert!(!json!(spec).to_string().contains(URL));
+
+    for (fields, pointer) in [
+        (json!({ "type": "google_chat" }), "/url"),
+        (
+            json!({ "type": "slack", "url": URL, "base_url": "https://chat.googleapis.com" }),
+            "/base_url",
+        ),
+        (json!({ "type": "google_chat", "url": "chat" }), "/url"),
+        (
+            json!({ "type": "google_chat", "url": URL, "token": "a" }),
+            "/token",
+        ),
+    ] {
+        assert_eq!(
+            Spec::read(Kind::Channel, fields).unwrap_err()[0].pointer,
+            pointer
+        );
+    }
+}

@@ -102,7 +102,7 @@ fn item<S>(
 }
 
 fn channel(spec: &ChannelSpec) -> String {
-    spec.channel_type().to_string()
+    resource::internal::Service::of(spec).as_str().to_owned()
 }
 
 fn route(spec: &RouteSpec) -> String {

@@ -9,7 +9,7 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use pages::internal::{Field, Input};
-use resource::internal::Options;
+use resource::internal::{Options, Service};
 use resource::{ChannelSpec, ChannelType, RouteEvent};
 use serde_json::{Value, json};
 
@@ -96,14 +96,9 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
 
 async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> Page {
     let old = spec_of::<ChannelSpec>(stored)?.map(|it| it.0);
-    let all = Vec::from_iter(
-        ChannelType::ALL
-            .iter()
-            .map(|it| describe(*it, old.as_ref())),
-    );
+    let all = Vec::from_iter(Service::all().map(|kind| describe(kind, old.as_ref())));
     let types = options(
-        ChannelType::ALL
-            .iter()
+        Service::all()
             .zip(&all)
             .map(|(kind, it)| (kind.as_str(), it.label)),
     );
@@ -147,18 +142,16 @@ async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> P
 }
 
 async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
-    let kind: ChannelType = form
-        .get("type")
-        .parse()
-        .map_err(|_| Failure::field("/type", "Choose one of the options."))?;
-    let old = spec_of::<ChannelSpec>(stored)?.filter(|(it, _)| it.channel_type() == kind);
+    let kind = Service::named(form.get("type"))
+        .ok_or_else(|| Failure::field("/type", "Choose one of the options."))?;
+    let old = spec_of::<ChannelSpec>(stored)?.filter(|(spec, _)| Service::of(spec) == kind);
     let (old, mut options) = old
         .map(|(spec, options)| (Some(spec), options))
         .unwrap_or_default();
     let description = describe(kind, old.as_ref());
     let mut spec = old
         .as_ref()
-        .map_or_else(|| json!({ "type": kind }), |it| json!(it));
+        .map_or_else(|| json!({ "type": kind.as_str() }), |it| json!(it));
     for part in PARTS.iter().filter(|it| description.has(it)) {
         match form.secret(part.name)? {
             _ if old.is_some() && !part.is_secret && form.is_untouched(part.name) => {}
@@ -172,7 +165,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
             }
         }
     }
-    if kind == ChannelType::Email
+    if kind == Service::Released(ChannelType::Email)
         && let Some(url) = smtp::read(form, stored, old.is_some())?
     {
         spec["url"] = url.into();

@@ -1,6 +1,7 @@
 //! The fields of each type of channel.
 
 use pages::internal::{Field, Input};
+use resource::internal::Service;
 use resource::{ChannelSpec, ChannelType};
 use serde_json::Value;
 
@@ -105,19 +106,20 @@ impl Description {
 }
 
 /// Describes a type. A `stored` Slack channel may use an app instead of a webhook.
-pub(super) fn describe(kind: ChannelType, stored: Option<&ChannelSpec>) -> Description {
+pub(super) fn describe(kind: Service, stored: Option<&ChannelSpec>) -> Description {
     let is_app = matches!(stored, Some(ChannelSpec::Slack(it)) if it.token.is_some());
     let (label, required, optional, is_for_people): (_, &[Part], &[Part], _) = match kind {
-        ChannelType::Slack if is_app => ("Slack", &[TOKEN, CHANNEL], &[], true),
-        ChannelType::Slack => ("Slack", &[URL], &[], true),
-        ChannelType::PagerDuty => ("PagerDuty", &[KEY], &[], false),
-        ChannelType::Teams => ("Microsoft Teams", &[URL], &[], true),
-        ChannelType::Discord => ("Discord", &[URL], &[], true),
-        ChannelType::Telegram => ("Telegram", &[TOKEN, CHAT], &[], true),
-        ChannelType::Ntfy => ("ntfy", &[URL], &[TOKEN], true),
-        ChannelType::Email => ("Email", &[FROM, TO], &[], true),
-        ChannelType::Webhook => ("Webhook", &[URL], &[SECRETS], false),
-        ChannelType::Alertmanager => ("Alertmanager", &[URLS], &[], false),
+        Service::Released(ChannelType::Slack) if is_app => ("Slack", &[TOKEN, CHANNEL], &[], true),
+        Service::Released(ChannelType::Slack) => ("Slack", &[URL], &[], true),
+        Service::Released(ChannelType::PagerDuty) => ("PagerDuty", &[KEY], &[], false),
+        Service::Released(ChannelType::Teams) => ("Microsoft Teams", &[URL], &[], true),
+        Service::Released(ChannelType::Discord) => ("Discord", &[URL], &[], true),
+        Service::Released(ChannelType::Telegram) => ("Telegram", &[TOKEN, CHAT], &[], true),
+        Service::Released(ChannelType::Ntfy) => ("ntfy", &[URL], &[TOKEN], true),
+        Service::Released(ChannelType::Email) => ("Email", &[FROM, TO], &[], true),
+        Service::Released(ChannelType::Webhook) => ("Webhook", &[URL], &[SECRETS], false),
+        Service::Released(ChannelType::Alertmanager) => ("Alertmanager", &[URLS], &[], false),
+        Service::GoogleChat => ("Google Chat", &[URL], &[], true),
     };
     Description {
         label,
