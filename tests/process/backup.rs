@@ -279,6 +279,27 @@ async fn backs_up_to_and_restores_from_seaweedfs() {
     back_up_and_restore(&format!("http://{}", server.address())).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bucket_is_reached_through_the_outbound_proxy() {
+    let folder = tempfile::tempdir().unwrap();
+    let coordinator = start(&folder.path().join("data")).await;
+    let proxy = testbed::receivers::Receiver::start(testbed::receivers::Service::Webhook)
+        .await
+        .unwrap();
+    let [endpoint, url] =
+        [testbed::free_address(), proxy.address()].map(|address| format!("http://{address}"));
+    let variables = [
+        ("AWS_ENDPOINT_URL", &*endpoint),
+        ("AWS_ACCESS_KEY_ID", KEY),
+        ("AWS_SECRET_ACCESS_KEY", SECRET),
+        ("PARALLAX_OUTBOUND_PROXY", &*url),
+    ];
+
+    let output = back_up(&coordinator, "s3://backups/a", &variables).await;
+    assert!(!proxy.requests().is_empty(), "{}", printed(&output));
+    coordinator.stop().await;
+}
+
 /// Backs up a coordinator to an S3 server and restores it from there.
 async fn back_up_and_restore(endpoint: &str) {
     let folder = tempfile::tempdir().unwrap();

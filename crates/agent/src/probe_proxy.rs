@@ -19,19 +19,28 @@ impl ProbeProxy {
     pub fn from_settings(url: Option<&str>, file: Option<&Path>) -> Result<Option<Self>, String> {
         let url = url.filter(|url| !matches!(url.trim(), "" | "none"));
         let file = file.filter(|file| !file.as_os_str().is_empty());
-        let parse = |text: &str| EgressProxy::parse(text, |name| std::env::var(name).ok());
         let proxy = match (url, file) {
             (None, None) => return Ok(None),
             (Some(_), Some(_)) => Err(
                 "probe-proxy: cannot be combined with probe-proxy-file; set only one".to_owned(),
             ),
-            (Some(url), None) => parse(url).map_err(|problem| format!("probe-proxy: {problem}")),
+            (Some(url), None) => {
+                Self::parse(url).map_err(|problem| format!("probe-proxy: {problem}"))
+            }
             (None, Some(file)) => input::file::secret(file)
                 .map_err(|error| error.to_string())
-                .and_then(|text| parse(&text))
+                .and_then(|text| Self::parse(&text))
                 .map_err(|problem| format!("probe-proxy-file: {}: {problem}", file.display())),
         };
-        Ok(Some(Self(proxy?)))
+        proxy.map(Some)
+    }
+
+    /// Parses a proxy's URL, or `env` for the usual variables.
+    ///
+    /// # Errors
+    /// Returns the problem and its fix, without the URL.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        EgressProxy::parse(text, |name| std::env::var(name).ok()).map(Self)
     }
 
     /// Returns a dialer whose probes and OAuth requests use this proxy.

@@ -72,13 +72,23 @@ impl fmt::Debug for Bucket {
     }
 }
 
+/// The coordinator's `outbound-proxy`, which also applies to buckets.
+const PROXY_VARIABLE: &str = "PARALLAX_OUTBOUND_PROXY";
+
+fn with_proxy(dialer: Dialer, variable: impl Fn(&str) -> Option<String>) -> Result<Dialer, String> {
+    match variable(PROXY_VARIABLE).as_deref().map(str::trim) {
+        None | Some("" | "none") => Ok(dialer),
+        Some(setting) => Ok(dial::internal::EgressProxy::parse(setting, variable)?.attach(dialer)),
+    }
+}
+
 impl Bucket {
-    /// Parses `bucket/prefix`, and reads the configuration through `env`.
+    /// Parses `bucket/prefix`, and reads the configuration through `variable`.
     pub(crate) fn find(
         path: &str,
-        env: impl Fn(&str) -> Option<String>,
+        variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, BucketError> {
-        let env = |name| env(name).filter(|value| !value.is_empty());
+        let env = |name| variable(name).filter(|value| !value.is_empty());
         let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
         let prefix = prefix.trim_end_matches('/');
         let unusable = |name, problem: &str| BucketError::Unusable {
@@ -127,6 +137,8 @@ impl Bucket {
             ..DialerOptions::default()
         });
         let dialer = dialer.map_err(|error| unusable("AWS_CA_BUNDLE", &error.to_string()))?;
+        let dialer =
+            with_proxy(dialer, &variable).map_err(|problem| unusable(PROXY_VARIABLE, &problem))?;
         Ok(Self {
             bucket,
             credentials,

@@ -71,7 +71,7 @@ impl Client {
     /// See [`crate::fetch()`]. Also fails if the URL belongs to another scheme, host or port.
     pub async fn fetch(&self, request: Fetch<'_>) -> Result<Answer, FetchError> {
         let exchange = async { self.start(&request).await?.read_to_end().await };
-        with_timeout(&request, exchange).await
+        with_timeout(&request, self.resolver.endpoint.proxy(), exchange).await
     }
 
     /// Sends a request and returns when the response headers have arrived. The request's timeout
@@ -80,7 +80,12 @@ impl Client {
     /// # Errors
     /// See [`Self::fetch`].
     pub async fn stream(&self, request: Fetch<'_>) -> Result<Streaming, FetchError> {
-        with_timeout(&request, self.start(&request)).await
+        with_timeout(
+            &request,
+            self.resolver.endpoint.proxy(),
+            self.start(&request),
+        )
+        .await
     }
 
     pub(crate) fn build(

@@ -44,6 +44,10 @@ impl Failure {
 
 /// Returns the message of the innermost cause of `error`.
 pub(crate) fn describe(error: &reqwest::Error) -> String {
+    if io_cause(error).is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof) {
+        return "the server closed the connection before its reply was complete".to_owned();
+    }
+
     let cause = causes(error).last().map(ToString::to_string);
     model::text::line(cause.as_deref().unwrap_or("the request failed"), 160)
 }

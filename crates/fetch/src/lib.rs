@@ -28,6 +28,7 @@ pub mod internal {
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use dial::internal::{EgressProxy, ignored_proxy_variable};
 use dial::{Dialer, Origin};
 use http::{HeaderMap, Method, StatusCode, header};
 use url::Url;
@@ -106,6 +107,17 @@ pub struct FetchError {
 }
 
 impl FetchError {
+    fn add_proxy_hint(&mut self) {
+        if internal::reason(self) != Some(model::Reason::DnsBlockedAddr)
+            && let Ok(server) = self.host.parse()
+            && let Some(variable) = ignored_proxy_variable(&server)
+        {
+            self.problem += &format!(
+                "; {variable} is ignored without PARALLAX_OUTBOUND_PROXY=env (for the API, PARALLAX_API_PROXY)"
+            );
+        }
+    }
+
     fn new(url: &Url, failure: &Failure) -> Self {
         Self {
             host: url.origin().ascii_serialization(),
@@ -150,6 +162,13 @@ pub async fn fetch_over(
     origin: Origin,
     request: Fetch<'_>,
 ) -> Result<Answer, FetchError> {
+    // The address policy cannot check what only a proxy resolves.
+    let proxy = EgressProxy::for_url(dialer, request.url).filter(|_| origin == Origin::Operator);
+    let options = ClientOptions {
+        proxy: proxy.cloned(),
+        ..ClientOptions::default()
+    };
+
     let exchange = async {
         let previous = cached.0.take();
         if let Some(client) = previous.filter(|client| client.matches(dialer, origin, request.url))
@@ -160,10 +179,10 @@ pub async fn fetch_over(
                 started => return Ok((started?.read_to_end().await?, client)),
             }
         }
-        let client = Client::build(dialer, origin, request.url, &ClientOptions::default())?;
+        let client = Client::build(dialer, origin, request.url, &options)?;
         Ok((client.start(&request).await?.read_to_end().await?, client))
     };
-    let (answer, client) = with_timeout(&request, exchange).await?;
+    let (answer, client) = with_timeout(&request, proxy, exchange).await?;
     cached.0 = Some(client);
     Ok(answer)
 }
@@ -171,11 +190,18 @@ pub async fn fetch_over(
 /// Runs `exchange` within the timeout of `request`.
 async fn with_timeout<T>(
     request: &Fetch<'_>,
+    proxy: Option<&dial::Proxy>,
     exchange: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, FetchError> {
     let result = tokio::time::timeout(request.patience, exchange).await;
     let result = result.unwrap_or(Err(Failure::Timeout(request.patience)));
-    result.map_err(|failure| FetchError::new(request.url, &failure))
+    result.map_err(|failure| {
+        let mut error = FetchError::new(request.url, &failure);
+        if proxy.is_none() && matches!(failure, Failure::Connect(_) | Failure::Timeout(_)) {
+            error.add_proxy_hint();
+        }
+        error
+    })
 }
 
 #[cfg(test)]

@@ -198,7 +198,7 @@ async fn errors_name_the_cause_but_no_secret() {
     let (url, _server) = serve_once("SSH-2.0-x\r\n\r\n").await;
     check(Origin::Operator, get(&url), "invalid HTTP").await;
     let (url, _server) = serve_once("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n1").await;
-    check(Origin::Operator, get(&url), "end of file").await;
+    check(Origin::Operator, get(&url), "before its reply was complete").await;
 
     let (_listener, mut url) = listen().await;
     check(Origin::Remote, get(&url), "dns_blocked_addr: ").await;

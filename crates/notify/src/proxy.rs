@@ -14,7 +14,7 @@ use crate::transport::{Post, Transport};
 /// An HTTP proxy for notifications, and the hosts that are reached without it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NotificationProxy {
-    proxy: Proxy,
+    pub(crate) proxy: Proxy,
     direct: Vec<Host>,
 }
 
@@ -30,12 +30,16 @@ impl NotificationProxy {
         let is_direct = self.direct.iter().any(|it| is_within(url, &it.to_string()));
         (!is_direct).then_some(&self.proxy)
     }
+}
 
-    /// Returns the proxy's encoded credentials, which its error pages may repeat.
-    pub(crate) fn secret(&self) -> Option<String> {
-        let header = self.proxy.authorization()?;
-        Some(header.trim_start_matches("Basic ").to_owned())
-    }
+/// Returns a proxy's encoded credentials, which its error pages may repeat.
+pub(crate) fn secret(proxy: &Proxy) -> Option<String> {
+    Some(
+        proxy
+            .authorization()?
+            .trim_start_matches("Basic ")
+            .to_owned(),
+    )
 }
 
 /// Returns `true` if the host of `url` is `domain` or one of its subdomains.

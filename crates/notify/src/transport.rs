@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use dial::internal::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
+use dial::internal::{EgressProxy, NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
 use dial::{DialError, Dialer, Origin};
 use fetch::{Client, ClientOptions, Fetch, FetchError};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -124,7 +124,9 @@ impl Transport {
         now_ms: u64,
     ) -> Self {
         let mut redactor = Redactor::of(spec);
-        redactor.hide(proxy.as_ref().and_then(NotificationProxy::secret));
+        for known in EgressProxy::all(&dialer).chain(proxy.iter().map(|own| &own.proxy)) {
+            redactor.hide(proxy::secret(known));
+        }
         Self {
             dialer,
             proxy,
@@ -138,7 +140,11 @@ impl Transport {
     pub(crate) async fn send(&self, mut post: Post) -> Result<Response, Outcome> {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         let (mut origin, mut options) = (Origin::Remote, ClientOptions::default());
-        if let Some(proxy) = self.proxy.as_ref().and_then(|it| it.for_url(&post.url)) {
+        let chosen = match &self.proxy {
+            Some(own) => own.for_url(&post.url),
+            None => EgressProxy::for_url(&self.dialer, &post.url),
+        };
+        if let Some(proxy) = chosen {
             post = proxy::admit(self, post).await?;
             // The destination has passed the policy, and the operator chose the proxy.
             (origin, options.proxy) = (Origin::Operator, Some(proxy.clone()));

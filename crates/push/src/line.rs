@@ -18,6 +18,8 @@ pub struct Line {
     /// The path and query may be secret.
     pub(crate) url: Url,
     pub(crate) access: Access,
+    /// The dialer whose proxy is used.
+    pub(crate) outbound: Option<dial::Dialer>,
     queue: Mutex<Queue>,
     /// Notified when batches are added.
     pub(crate) batches_added: Notify,
@@ -48,6 +50,7 @@ impl Line {
             protocol: settings.protocol,
             url: settings.url.clone(),
             access: Access::new(settings)?,
+            outbound: None,
             queue: Mutex::new(Queue::open(path.as_deref(), limits)),
             batches_added: Notify::new(),
             status: Standing::default(),
@@ -55,6 +58,13 @@ impl Line {
         // Publish the status of the queue as it was found on disk.
         line.with_queue(|_| ());
         Ok(line)
+    }
+
+    /// Sends through the proxy of `dialer`, if that has one.
+    #[must_use]
+    pub fn with_proxy_of(mut self, dialer: dial::Dialer) -> Self {
+        self.outbound = Some(dialer);
+        self
     }
 
     /// Returns the receiver's name in the settings.

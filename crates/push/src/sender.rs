@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use dial::Origin;
+use dial::internal::EgressProxy;
 use fetch::{Answer, CachedConnection, Fetch, FetchError, fetch_over};
 use http::Method;
 use tokio_util::sync::CancellationToken;
-use url::Url;
 
 use crate::access::Loaded;
 use crate::attempt::Attempt;
@@ -76,7 +76,7 @@ impl Line {
         let mut is_denied = false;
         while let Some(part) = attempt.part() {
             let loaded = self.access.loaded();
-            let answer = post(state, &self.url, &loaded, part).await;
+            let answer = post(state, self, &loaded, part).await;
             let now = SystemTime::from(telemetry::clock::wall());
             let disposition = match &answer {
                 Ok(answer) => classify(self.protocol, answer, now),
@@ -171,9 +171,20 @@ impl Line {
             | Disposition::Rejected
             | Disposition::Denied => "",
         };
+
+        // A proxy's error page may repeat its credentials.
+        let mut message = response_message(self.protocol, answer);
+        for header in self
+            .outbound
+            .iter()
+            .flat_map(EgressProxy::all)
+            .filter_map(dial::Proxy::authorization)
+        {
+            message = message.replace(header.trim_start_matches("Basic "), "(hidden)");
+        }
         Some(Problem {
             summary: format!("{} returned {}{suffix}", self.origin(), answer.status),
-            message: loaded.redact(&response_message(self.protocol, answer)),
+            message: loaded.redact(&message),
         })
     }
 
@@ -195,7 +206,7 @@ impl Line {
 
 async fn post(
     state: &mut SenderState,
-    url: &Url,
+    line: &Line,
     loaded: &Loaded,
     part: &Batch,
 ) -> Result<Answer, FetchError> {
@@ -204,15 +215,13 @@ async fn post(
         body: part.body.clone(),
         most_bytes: MAX_RESPONSE_BYTES,
         patience: REQUEST_TIMEOUT,
-        ..Fetch::new(Method::POST, url)
+        ..Fetch::new(Method::POST, &line.url)
     };
-    fetch_over(
-        &mut state.connection,
-        &loaded.dialer,
-        Origin::Operator,
-        request,
-    )
-    .await
+    let dialer = match &line.outbound {
+        Some(outbound) => EgressProxy::inherit(loaded.dialer.clone(), outbound),
+        None => loaded.dialer.clone(),
+    };
+    fetch_over(&mut state.connection, &dialer, Origin::Operator, request).await
 }
 
 /// Returns the receiver's error message from a response.

@@ -106,6 +106,33 @@ impl EgressProxy {
         Some(endpoint)
     }
 
+    /// Returns the egress proxy through which a dialer reaches the server of `url`.
+    #[must_use]
+    pub fn for_url<'a>(dialer: &'a Dialer, url: &url::Url) -> Option<&'a Proxy> {
+        dialer
+            .egress
+            .as_ref()?
+            .select(&url.origin().ascii_serialization().parse().ok()?)
+    }
+
+    /// Returns all egress proxies of a dialer.
+    pub fn all(dialer: &Dialer) -> impl Iterator<Item = &Proxy> {
+        dialer
+            .egress
+            .iter()
+            .flat_map(|egress| [&egress.0.https, &egress.0.http])
+            .flatten()
+    }
+
+    /// Returns a dialer with the egress proxy of `other`.
+    #[must_use]
+    pub fn inherit(dialer: Dialer, other: &Dialer) -> Dialer {
+        Dialer {
+            egress: other.egress.clone(),
+            ..dialer
+        }
+    }
+
     /// Returns why a proxy is unusable, if its latest tunnel showed that.
     #[must_use]
     pub fn fault(&self) -> Option<String> {
