@@ -187,12 +187,12 @@ async fn changed_description_is_drift_until_approved() {
     let comment = ["approve", "docs", "--comment", "reviewed"];
     let (code, out, err) = cli(&coordinator, folder, &comment).await;
     assert!(
-        code == 0 && out.starts_with("docs  matches the pinned tool list\n"),
+        code == 0 && out.starts_with("docs  matches the contract\n"),
         "{out}{err}"
     );
     let (code, _, err) = cli(&coordinator, folder, &comment).await;
     assert!(
-        code == 2 && err.contains("no tool list differs from the pinned one; pass a fingerprint"),
+        code == 2 && err.contains("no tool list differs from the contract; pass a fingerprint"),
         "{err}"
     );
 
@@ -291,7 +291,7 @@ async fn new_monitor_does_not_inherit_a_leftover_contract() {
     coordinator.stop().await;
 }
 
-/// A lock file in the spec is pinned from the start, so drift is detected at once. A lock file that
+/// A contract file in the spec is pinned from the start, so drift is detected at once. A contract file that
 /// was edited by hand is rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lock_file_in_the_spec_is_the_pinned_tool_list() {
@@ -329,7 +329,7 @@ async fn lock_file_in_the_spec_is_the_pinned_tool_list() {
     assert_eq!(
         stored.json(),
         lock,
-        "the stored tool list equals the lock file"
+        "the stored tool list equals the contract file"
     );
     // With an empty `degrade_on`, drift only sets a flag.
     coordinator.until_state("docs", "eu", "ok").await;

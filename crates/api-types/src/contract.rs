@@ -1,4 +1,4 @@
-//! Contracts: the pinned tool list of a monitor, and the tool lists that agents see.
+//! Contracts: the contract of a monitor, and the tool lists that agents see.
 //!
 //! The API calls a tool list a *surface*.
 
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use crate::{Lenient, Time};
 
-/// A comparison of the tool lists that agents see with the monitor's pinned tool list.
+/// A comparison of the tool lists that agents see with the monitor's contract.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Contract {
     /// Name of the monitor.
@@ -19,7 +19,7 @@ pub struct Contract {
     pub as_of: Time,
     /// Whether agents report the tool list (the monitor's `contract.watch` setting).
     pub watched: bool,
-    /// The pinned tool list. Null until an agent has reported one.
+    /// The contract. Null until an agent has reported one.
     pub pin: Option<Pin>,
     /// Summary of the differences from the pinned list. Null if all agents see the pinned list.
     pub drift: Option<ContractDrift>,
@@ -48,7 +48,7 @@ pub struct Pin {
     pub at: Time,
 }
 
-/// A summary of how the tool lists that agents see differ from the pinned one.
+/// A summary of how the tool lists that agents see differ from the contract.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ContractDrift {
     /// The most severe class of change that any agent sees. Null if no list could be compared.
@@ -70,7 +70,7 @@ pub struct ToolListRegions {
     pub fingerprint: Option<String>,
     /// Whether this is the pinned list.
     pub pinned: bool,
-    /// The most severe class of change from the pinned list. Null if the list is the pinned one or
+    /// The most severe class of change from the pinned list. Null if the list is the contract or
     /// could not be compared.
     pub class: Option<Lenient<ChangeClass>>,
     /// Regions in which agents see this list.

@@ -9,7 +9,7 @@ use crate::impact::Impact;
 use crate::state::{Assessment, Cause, Part};
 
 /// The headline of [`Cause::Unaccepted`]. Releases without an access history stored that state only so.
-pub const UNACCEPTED: &str = "has not accepted the monitor yet, so Parallax cannot see the server";
+pub const UNACCEPTED: &str = "needs access for its probes";
 const BLIND: &str = "so Parallax cannot see the server";
 /// Number of names that a title lists in full.
 const MAX_NAMES: usize = 3;

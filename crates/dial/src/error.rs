@@ -27,7 +27,7 @@ impl DialError {
     pub(crate) fn new(reason: Reason, detail: impl Into<String>) -> Self {
         Self {
             reason,
-            detail: detail.into(),
+            detail: model::internal::without_error_number(&detail.into()),
             address: None,
             resolution: None,
             tls: None,

@@ -13,4 +13,5 @@ pub(crate) fn share_in(why: &str) -> Option<&str> {
 /// Returns whether a problem is that the server has never accepted the monitor.
 pub(crate) fn is_setup_mistake(details: &Details) -> bool {
     details.headline == UNACCEPTED
+        || details.headline == "has not accepted the monitor yet, so Parallax cannot see the server"
 }

@@ -17,10 +17,7 @@ pub(crate) struct ShownError {
 impl ShownError {
     /// Combines the server's words with the plain phrase, so that neither repeats the other.
     pub(crate) fn new(words: &str, phrase: &str, status: Option<u16>, step: Option<Step>) -> Self {
-        let words = match words.rsplit_once(" (os error ") {
-            Some((text, code)) if code.trim_end_matches(')').parse::<u16>().is_ok() => text,
-            Some(_) | None => words,
-        };
+        let words = &*model::internal::without_error_number(words);
         if words.is_empty() {
             return Self {
                 words: phrase.capitalized(),

@@ -47,10 +47,15 @@ pub(crate) fn from_hyper(error: &hyper::Error, has_head: bool) -> Fault {
         }
         _ => Reason::HttpProtocol,
     };
-    Fault {
-        reason,
-        detail: model::text::line(&error_chain(error), 200),
-    }
+
+    // An HTTP/2 error code is the server's own statement, so it stays.
+    let is_cut = reason == Reason::HttpConnClosed && h2_cause(error).is_none_or(h2::Error::is_io);
+    let detail = match (is_cut, has_head) {
+        (true, false) => "the server closed the connection before it replied".to_owned(),
+        (true, true) => "the server closed the connection before its reply was complete".to_owned(),
+        (false, _) => model::text::line(&error_chain(error), 200),
+    };
+    Fault { reason, detail }
 }
 
 fn h2_cause(error: &hyper::Error) -> Option<&h2::Error> {

@@ -97,7 +97,7 @@ async fn severity_of_a_401_depends_on_what_worked_before() {
     put(&coordinator, "chosen", keyed).await;
     incident(&coordinator, "chosen", |it| it["severity"] == "critical").await;
     for name in ["new", "edited"] {
-        until_incident(&coordinator, name, "warning", "not accepted the monitor").await;
+        until_incident(&coordinator, name, "warning", "needs access for its probes").await;
     }
 }
 
@@ -170,7 +170,13 @@ async fn the_usual_answer_after_an_edit_survives_a_restart() {
     put(&coordinator, "docs", json!({ "url": open.url() })).await;
     coordinator.until_verdict("docs", "up").await;
     put(&coordinator, "docs", json!({ "url": locked.url() })).await;
-    until_incident(&coordinator, "docs", "warning", "not accepted the monitor").await;
+    until_incident(
+        &coordinator,
+        "docs",
+        "warning",
+        "needs access for its probes",
+    )
+    .await;
     locked.script(|script| script.status = Some(502));
     incident(&coordinator, "docs", |it| it["severity"] == "critical").await;
 
@@ -195,5 +201,5 @@ async fn turning_the_login_check_off_is_not_a_lockout() {
     .await;
     coordinator.until_verdict("docs", "up").await;
     put(&coordinator, "docs", json!({ "url": oauth.url() })).await;
-    until_incident(&coordinator, "docs", "warning", "Parallax cannot see").await;
+    until_incident(&coordinator, "docs", "warning", "needs access").await;
 }

@@ -29,11 +29,11 @@ pub(crate) struct ContractArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show the pinned (approved) tool list, the tool list that each agent sees, and past approvals
+    /// Show the contract, the tool list that each agent sees, and past approvals
     Show(MonitorArgs),
-    /// Show how the observed tools differ from the pinned tool list. Exits with 1 if they differ
+    /// Show how the observed tools differ from the contract. Exits with 1 if they differ
     Diff(MonitorArgs),
-    /// Approve an observed tool list, making it the pinned one
+    /// Approve an observed tool list, making it the contract
     Approve(Approve),
     /// Save a monitor's approved tools to a file, against which `probe --baseline` checks a server
     Export(Export),
@@ -55,8 +55,7 @@ struct MonitorArgs {
 struct Approve {
     #[command(flatten)]
     common: MonitorArgs,
-    /// Fingerprint of the tool list to approve. Optional if exactly one differs from the pinned
-    /// list
+    /// Fingerprint of the tool list to approve. Optional if exactly one differs from the contract
     fingerprint: Option<String>,
     /// Comment to record in the approval history
     #[arg(long)]
@@ -98,12 +97,12 @@ pub(crate) enum Error {
     /// No fingerprint was given, and it cannot be inferred.
     #[error("{0}; pass a fingerprint from `parallax contract show {1}`")]
     Ambiguous(&'static str, String),
-    /// The monitor has no pinned tool list yet.
-    #[error("no tool list is pinned yet, because no agent has listed the tools of {0}")]
+    /// The monitor has no contract yet.
+    #[error("there is no contract yet, because no agent has listed the tools of {0}")]
     NotPinned(String),
-    /// The API's response is not a valid lock file.
+    /// The API's response is not a valid contract file.
     #[error(
-        "--api: the response is not a valid lock file ({0}); check that the URL is the \
+        "--api: the response is not a valid contract file ({0}); check that the URL is the \
          coordinator's API"
     )]
     Damaged(#[from] LockError),
@@ -218,12 +217,12 @@ async fn diff(common: &MonitorArgs) -> Result<u8, Error> {
     })
 }
 
-/// Returns the groups of agents that see a tool list other than the pinned one.
+/// Returns the groups of agents that see a tool list other than the contract.
 fn drifting(contract: &Contract) -> impl Iterator<Item = &AgentGroup> {
     contract.seen.iter().filter(|group| !group.tool_list.pinned)
 }
 
-/// Describes how the server's version differs between the pinned tool list and that of `group`.
+/// Describes how the server's version differs between the contract and that of `group`.
 fn versions(contract: &Contract, group: &AgentGroup) -> Option<String> {
     let server = |fingerprint: &str| {
         let mut lists = contract.surfaces.iter();
@@ -271,7 +270,7 @@ async fn approve(args: &Approve) -> Result<u8, Error> {
     print_contract(&api.send(&request).await?, *output)
 }
 
-/// Returns the fingerprint of the only observed tool list that differs from the pinned one.
+/// Returns the fingerprint of the only observed tool list that differs from the contract.
 fn only_drifting(contract: &Contract, monitor: &str) -> Result<String, Error> {
     let drifting: Vec<&str> = drifting(contract)
         .filter_map(|group| group.tool_list.fingerprint.as_deref())
@@ -279,11 +278,11 @@ fn only_drifting(contract: &Contract, monitor: &str) -> Result<String, Error> {
     match drifting[..] {
         [one] => Ok(one.to_owned()),
         [] => Err(Error::Ambiguous(
-            "no tool list differs from the pinned one",
+            "no tool list differs from the contract",
             monitor.to_owned(),
         )),
         _ => Err(Error::Ambiguous(
-            "several tool lists differ from the pinned one",
+            "several tool lists differ from the contract",
             monitor.to_owned(),
         )),
     }
@@ -301,7 +300,7 @@ async fn export(args: &Export) -> Result<u8, Error> {
     let suffix = format!("/contract/surfaces/{}", segment(&fingerprint));
     let request = Request::get(&monitor_path(&args.monitor, &suffix));
     let lock: Value = args.api.call(&request).await?;
-    // Parse and serialize again, so that the output is always a valid lock file.
+    // Parse and serialize again, so that the output is always a valid contract file.
     let lock = Lock::read(&lock.to_string())?.write()?;
     match &args.file {
         None => style::print(&lock)?,
@@ -335,7 +334,7 @@ mod tests {
             only(&[a])
                 .unwrap_err()
                 .to_string()
-                .starts_with("no tool list differs from the pinned one; pass a fingerprint")
+                .starts_with("no tool list differs from the contract; pass a fingerprint")
         );
         assert_eq!(only(&[b, c]).unwrap_err().exit_code(), exit::USAGE);
     }

@@ -244,7 +244,7 @@ fn contracts() -> [Operation; 3] {
         )
         .named(
             "getContract",
-            "Get a monitor's pinned tool list, the lists that agents see, and the differences.",
+            "Get a monitor's contract, the lists that agents see, and the differences.",
         )
         .response::<ReviewedContract>(OK)
         .errors(&[INVALID]),

@@ -12,7 +12,7 @@ use super::sink::{Family, Kind, Sink};
 use crate::status::monitor_rows::{MonitorRow, Part};
 use crate::status::monitor_states::ProbeCounter;
 
-/// The class of a change that has not been compared with the pinned tool list yet.
+/// The class of a change that has not been compared with the contract yet.
 const UNKNOWN: &str = "unknown";
 
 const TOOLS: Family = Family {
@@ -31,7 +31,7 @@ const DRIFT: Family = Family {
     level: Standard,
     kind: Kind::Gauge,
     name: "parallax_schema_drift_active",
-    help: "1 for the most severe class of difference from the pinned tool list, 0 for the other classes. All are 0 if there is no difference.",
+    help: "1 for the most severe class of difference from the contract, 0 for the other classes. All are 0 if there is no difference.",
 };
 const TOKENS: Family = Family {
     level: Standard,

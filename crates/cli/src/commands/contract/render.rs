@@ -33,7 +33,7 @@ pub(super) fn contract(contract: &Contract) -> String {
     }
     out.push('\n');
     out.push_str(&table(&rows));
-    let mut rows = vec![["PINNED AT", "BY", "TOOL LIST", "COMMENT"].map(str::to_owned)];
+    let mut rows = vec![["APPROVED AT", "BY", "TOOL LIST", "COMMENT"].map(str::to_owned)];
     for pin in contract.history.iter().rev() {
         rows.push([
             seconds(pin.at),
@@ -56,7 +56,7 @@ fn summary(contract: &Contract) -> String {
         return "no tool list observed yet".to_owned();
     }
     let Some(drift) = &contract.drift else {
-        return "matches the pinned tool list".to_owned();
+        return "matches the contract".to_owned();
     };
     let worst = match &drift.worst {
         Some(worst) => format!("drift: {}", text(worst)),
@@ -76,7 +76,7 @@ fn tool_list(list: &ToolListRegions, agent: &ContractAgent) -> String {
         None => format!("none: {}", optional(agent.unfit.as_ref())),
     };
     let class = match &list.class {
-        _ if list.pinned => "pinned".to_owned(),
+        _ if list.pinned => "approved".to_owned(),
         Some(class) => text(class),
         None => "drifted".to_owned(),
     };
@@ -94,7 +94,7 @@ mod tests {
     fn renders_observations_and_approvals() {
         let mut drifted = sample::response("monitors/docs/contract");
         let matching = contract(&sample::parse(&drifted));
-        assert!(matching.starts_with("docs  matches the pinned tool list\n"));
+        assert!(matching.starts_with("docs  matches the contract\n"));
         let at = "2026-01-01T00:00:01.5Z";
         let agent = json!({ "agent": "eu-1", "region": "eu", "since": at, "at": at,
             "credential": ["authorization"], "generation": 1, "unfit": null });
@@ -111,7 +111,7 @@ docs  drift: security_relevant since 2026-01-01T00:00:02Z, agents see different 
 TOOL LIST                     REGION  AGENT  SINCE                 CREDENTIAL
 sha256:b (security_relevant)  eu      eu-1   2026-01-01T00:00:01Z  authorization
 
-PINNED AT             BY  TOOL LIST  COMMENT
+APPROVED AT           BY  TOOL LIST  COMMENT
 2026-01-01T00:00:00Z  ci  sha256:a   ok
 ";
         assert_eq!(rendered, expected);

@@ -108,12 +108,12 @@ pub(crate) struct Args {
     pub(crate) severity: Vec<(CheckId, Severity)>,
     #[command(flatten)]
     pub(crate) expectations: Expectations,
-    /// Compare the tools with this lock file. Breaking and security-relevant changes fail the probe
+    /// Compare the tools with this contract file. Breaking and security-relevant changes fail the probe
     /// (reason contract_drift), additive changes degrade it, and cosmetic changes are notes. Use
     /// --severity contract.baseline=SEVERITY to give all changes the same severity
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
-    /// Write the tools to this lock file, for use with --baseline. If both options are given, the
+    /// Write the tools to this contract file, for use with --baseline. If both options are given, the
     /// comparison runs first and determines the exit status
     #[arg(long, value_name = "FILE")]
     pub(crate) write_baseline: Option<PathBuf>,
