@@ -10,6 +10,7 @@
 
 x-hardened: &hardened
   restart: unless-stopped
+  logging: { driver: json-file, options: { max-size: 10m, max-file: "3" } }
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

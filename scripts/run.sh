@@ -59,8 +59,14 @@ check_port() {
       "or choose another: make run $1=$host:$((port + 100))"
 }
 
+# Copies and truncates, because the coordinator keeps the file open.
+rotate_log() {
+  (($(wc -c < "$log") < 10000000)) || { cp "$log" "$log.1" && : > "$log"; } || true
+}
+
 start() {
   local all offset
+  rotate_log
   all=$(printf '%s\n' "${networks[@]}" "${PARALLAX_ALLOW:-}" | sort -u - "$allowed" | paste -sd ,)
   offset=$(wc -c < "$log")
   # A second signal skips the graceful shutdown, so Ctrl-C must reach only this script.
@@ -132,4 +138,8 @@ END
 
 [ -n "$coordinator" ] || exit 0
 echo "Parallax is running. Press Ctrl-C to stop it."
+while kill -0 "$coordinator" 2> /dev/null; do
+  sleep 1 9>&-
+  ((SECONDS % 60)) || rotate_log
+done
 wait "$coordinator" || fail "the coordinator has stopped:"$'\n'"$(tail -n 5 "$log")"

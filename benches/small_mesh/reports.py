@@ -7,6 +7,7 @@ The folder must also have scale-bench, which generates the history.
 """
 
 import datetime
+import secrets
 import statistics
 import sys
 import threading
@@ -31,6 +32,10 @@ class Pager(BaseHTTPRequestHandler):
 
 
 def start(mesh: Mesh, monitors: int) -> Process:
+    key = mesh.folder / "secrets.key"
+    key.touch(0o600)
+    key.write_text(secrets.token_hex(32))
+
     coordinator = mesh.coordinator(*OPTIONS)
     for number in range(monitors):
         mesh.call("PUT", f"monitors/m{number}", {"url": f"https://m{number}.invalid/mcp"})

@@ -193,3 +193,14 @@ async fn operator_corrects_a_call_edits_a_route_and_moves_maintenance() {
         "see the script's errors"
     );
 }
+
+#[tokio::test]
+async fn operator_reads_the_manual() {
+    let Some(mut script) = browser::script("manual.mjs") else {
+        return;
+    };
+    let rig = crate::rig::Rig::start(&[]).await;
+
+    script.args([format!("http://{}", rig.http), rig.key()]);
+    assert!(script.status().await.unwrap().success());
+}

@@ -164,7 +164,7 @@ async fn remote_agent_joins_later_as_a_second_witness() {
         .until_status(|status| status["regions"][0]["state"] == "ok")
         .await;
     assert!(
-        warnings(&alone).starts_with("verdicts rest on weak evidence"),
+        warnings(&alone).contains("has only 1 independent witness"),
         "{alone:#}"
     );
     let _remote = rig.agent("remote", "us/vultr", &canaries.args()).await;

@@ -52,5 +52,6 @@ mod takeover;
 mod tool_choice;
 mod transition_feed;
 mod unwatched;
+mod upkeep;
 mod verify;
 mod web_logins;

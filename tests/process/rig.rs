@@ -23,6 +23,8 @@ pub(crate) struct Rig {
     pub(crate) grpc: SocketAddr,
     pub(crate) http: SocketAddr,
     pub(crate) folder: TempDir,
+    /// Further environment variables of the coordinator and the agents.
+    pub(crate) variables: Vec<(&'static str, String)>,
 }
 
 impl Rig {
@@ -53,11 +55,18 @@ impl Rig {
             grpc: free_address(),
             http: free_address(),
             folder,
+            variables: Vec::new(),
         }
     }
 
     pub(crate) fn path(&self, name: &str) -> String {
         self.folder.path().join(name).to_str().unwrap().to_owned()
+    }
+
+    fn daemon(&self, name: &str, args: &[&str], log: &std::path::Path) -> Daemon {
+        let mut command = std::process::Command::new(binary(name));
+        command.args(args).envs(self.variables.clone());
+        Daemon::run(command, log)
     }
 
     /// Starts the coordinator with an empty log, after stopping the one that is running.
@@ -80,7 +89,7 @@ impl Rig {
         ];
         let log = self.folder.path().join("coordinator.log");
         std::fs::write(&log, "").unwrap();
-        let daemon = Daemon::start("parallax-coordinator", &[&own, args].concat(), &log);
+        let daemon = self.daemon("parallax-coordinator", &[&own, args].concat(), &log);
         self.coordinator = Some(daemon);
         self.until_logged("listening").await;
     }
@@ -158,7 +167,7 @@ impl Rig {
         ];
         let log = self.folder.path().join(format!("{name}.log"));
         std::fs::write(&log, "").unwrap();
-        let agent = Daemon::start("parallax-agent", &[&own, args].concat(), &log);
+        let agent = self.daemon("parallax-agent", &[&own, args].concat(), &log);
         eventually("the agent is connected", || agent.log().contains("link up")).await;
         agent
     }

@@ -70,7 +70,7 @@ async fn one_agent_pages() {
     let _agent = rig.agent("a", "eu/hetzner", &canaries.args()).await;
     let warned = warnings(&rig.put(monitor()).await);
     assert!(
-        warned.starts_with("verdicts rest on weak evidence"),
+        warned.contains("has only 1 independent witness"),
         "{warned}"
     );
     assert!(warned.contains("second provider"), "{warned}");

@@ -9,6 +9,7 @@ mod facts;
 mod findings;
 mod graces;
 mod ignored;
+mod own_expiries;
 mod pager;
 mod past;
 mod periods;
@@ -31,6 +32,7 @@ pub mod internal {
     pub use crate::facts::{Diagnosis, Facts, MonitorState};
     pub use crate::findings::{AgentState, Findings, Logins, warning};
     pub use crate::graces::Graces;
+    pub use crate::own_expiries::DatedKey;
     pub use crate::pager::Pager;
     pub use crate::past::{PastFacts, PastProbe, RoutedIncident};
     pub use crate::periods::{

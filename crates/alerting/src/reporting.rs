@@ -214,7 +214,9 @@ async fn add_context<E>(
     if is_detailed {
         *deploy = facts.latest_deploy(name, facts.now()).await?;
     }
-    if let Some(member) = &mut update.facts {
+    if let Some(member) = &mut update.facts
+        && member.expires_at.is_none()
+    {
         member.edit = suspected_edit(facts, name, condition.since).await;
     }
 

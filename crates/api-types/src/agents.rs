@@ -38,6 +38,9 @@ pub struct AgentListDetail {
     /// Names of the listed agents whose proxy is unusable. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proxy_failing: Vec<String>,
+    /// The listed agents whose version differs from the coordinator's.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outdated: Vec<String>,
 }
 
 impl From<AgentList> for AgentListDetail {
@@ -47,6 +50,7 @@ impl From<AgentList> for AgentListDetail {
             dns_failing: Vec::new(),
             proxied: Vec::new(),
             proxy_failing: Vec::new(),
+            outdated: Vec::new(),
         }
     }
 }

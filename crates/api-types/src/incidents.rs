@@ -154,6 +154,14 @@ pub struct Incident {
 }
 
 impl Incident {
+    /// Returns `change`, unless it only rules out a deploy that nobody would suspect.
+    #[must_use]
+    pub fn relevant_change(&self) -> &str {
+        let is_irrelevant = self.deploy.is_none()
+            && (self.drill || self.kind == IncidentKind::Expiry || self.kind == IncidentKind::Mesh);
+        if is_irrelevant { "" } else { &self.change }
+    }
+
     /// Returns whether the incident is resolved.
     #[must_use]
     pub fn is_resolved(&self) -> bool {

@@ -42,6 +42,9 @@ pub struct MemberFacts {
     /// The approval of the changed tools that closed this warning. `ended_by_edit` is then true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approved: Option<MonitorEdit>,
+    /// When the certificate or credential of an `expiry` incident expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
     /// The URL for `parallax auth login`, if the monitor's login has ended. Absent if it may contain a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,

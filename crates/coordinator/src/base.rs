@@ -14,3 +14,4 @@ pub(crate) mod sync;
 pub(crate) mod table;
 pub(crate) mod tasks;
 pub(crate) mod token_hash;
+pub(crate) mod upkeep;

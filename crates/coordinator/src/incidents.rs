@@ -46,10 +46,13 @@ pub(crate) use verdicts::Consumer;
 
 use crate::access::audit::AuditLog;
 use crate::access::audit::edits::Edits;
+use crate::access::keys::ApiKeys;
+use crate::base::upkeep::Upkeep;
 use crate::credentials::Credentials;
 use crate::deploys::Deploys;
 use crate::fleet::connections::Fleet;
 use crate::fleet::peering::Peering;
+use crate::history::rollups::Rollups;
 use crate::identity::acme::AcmeHealth;
 use crate::monitors::contracts::Contracts;
 use crate::notifications::Notifier;
@@ -83,6 +86,9 @@ pub(crate) struct Sources {
     pub(crate) acme: Option<AcmeHealth>,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) groups_storms: bool,
+    pub(crate) rollups: Arc<Rollups>,
+    pub(crate) keys: Arc<ApiKeys>,
+    pub(crate) upkeep: Arc<Upkeep>,
 }
 
 /// Opens, updates and resolves incidents.

@@ -16,6 +16,7 @@ use alerting::internal::Pager;
 use api_types::deliveries::{ChannelHealth, ChannelState, ChannelTest, Delivery, DeliveryList};
 use api_types::failures::IncidentDetail;
 use futures_util::future::BoxFuture;
+use notify::internal::Timing;
 use notify::internal::{Unready, Watched};
 pub(crate) use notify::outbox::DeliveryFilter;
 use notify::outbox::{ChannelStats, Dispatch};
@@ -30,6 +31,7 @@ use self::ack_links::AckLinks;
 use self::inbox::{Entry, InboxKeys};
 use self::storage::Unsaved;
 use crate::base::clock::{MonotonicClock, unix_ms};
+use crate::history::rollups::Rollups;
 use crate::resources::Resources;
 
 /// Maximum number of deliveries that are reported with an incident.
@@ -73,6 +75,7 @@ struct State {
 /// Routes events to channels and delivers them from a durable outbox.
 pub(crate) struct Notifier {
     pub(crate) ack_links: Arc<AckLinks>,
+    rollups: Arc<Rollups>,
     definitions: Arc<Resources>,
     store: DynStore,
     sender: Sender,
@@ -96,6 +99,7 @@ impl Notifier {
     pub(crate) async fn load(
         store: &DynStore,
         resources: &Arc<Resources>,
+        rollups: Arc<Rollups>,
         sender: Sender,
         link_base: Option<&str>,
     ) -> Result<Self, StoreError> {
@@ -107,9 +111,11 @@ impl Notifier {
         let mut resources = resources.subscribe();
         let mut pager = Pager::new(Arc::clone(&resources.borrow_and_update()), link_base);
         notify::internal::set_unreadable_channels(&mut pager.outbox, unreadable);
+        Timing::of(&mut pager.outbox).weekly_routes = weekly_routes(&definitions);
         storage::restore(store, &mut pager.outbox, unix_ms(wall)).await?;
         Ok(Self {
             ack_links,
+            rollups,
             definitions,
             store: store.clone(),
             sender,
@@ -231,13 +237,23 @@ impl Notifier {
         })
     }
 
+    /// Sets when the coordinator last ran. Call this before the service runs.
+    pub(crate) fn set_last_active(&self, at: Option<u64>) {
+        Timing::of(&mut self.state.lock().pager.outbox).last_active = at;
+    }
+
     /// Locks the state and applies any change of channels and routes, so that a request that
     /// follows such a change sees it.
     fn lock(&self) -> parking_lot::MutexGuard<'_, State> {
         let mut state = self.state.lock();
+        let timing = Timing::of(&mut state.pager.outbox);
+        timing.trusted = Some(self.rollups.reference_ms());
+        timing.handle_activity(self.now());
         state.pager.handle_clock(self.now());
+
         if state.resources.has_changed().unwrap_or_default() {
             let resources = Arc::clone(&state.resources.borrow_and_update());
+            Timing::of(&mut state.pager.outbox).weekly_routes = weekly_routes(&self.definitions);
             state.pager.handle_resources(resources, self.now());
         }
         state
@@ -246,6 +262,21 @@ impl Notifier {
     fn now(&self) -> u64 {
         self.clock.wall_at(Instant::now().into_std())
     }
+}
+
+fn weekly_routes(definitions: &Resources) -> std::collections::BTreeSet<String> {
+    let is_weekly = |name: &&String| {
+        definitions
+            .options(resource::Kind::Route, name)
+            .weekly_reminder
+    };
+    definitions
+        .snapshot()
+        .routes
+        .keys()
+        .filter(is_weekly)
+        .cloned()
+        .collect()
 }
 
 /// Makes one attempt. Signatures and expiry times need the wall clock.

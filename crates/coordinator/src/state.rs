@@ -67,6 +67,7 @@ pub(crate) struct AppState {
     pub(crate) resources: Arc<Resources>,
     pub(crate) features: Features,
     pub(crate) metrics: Metrics,
+    pub(crate) upkeep: Arc<crate::base::upkeep::Upkeep>,
     /// Has one permit, so that only one backup runs at a time.
     pub(crate) backups: Arc<Semaphore>,
     /// Has one permit, so that reports together use at most one thread and one database connection.
@@ -86,6 +87,8 @@ pub(crate) struct HandlerOptions {
     pub(crate) is_replica: bool,
     /// The settings for bug reports, without secrets.
     pub(crate) described_settings: Vec<String>,
+    /// Returns a file of the manual.
+    pub(crate) manual: fn(&str) -> Option<&'static [u8]>,
 }
 
 /// Authentication, rate limiting and auditing of API clients.

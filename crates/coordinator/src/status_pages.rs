@@ -5,6 +5,7 @@
 
 mod current;
 mod files;
+mod gaps;
 mod recorder;
 mod timelines;
 
@@ -64,6 +65,7 @@ pub(crate) struct Sources {
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) maintenance: Arc<MaintenanceSchedule>,
     pub(crate) incidents: Arc<Incidents>,
+    pub(crate) rollups: Arc<crate::history::rollups::Rollups>,
 }
 
 /// The settings that determine where pages are served.
@@ -267,6 +269,7 @@ impl StatusPages {
         let options = self.sources.resources.options(Kind::StatusPage, &page.name);
         let mut extras = current::extras(&self.sources, spec, &options, &public);
         extras.revised = revised(&public.incidents, incidents.unwrap_or_default());
+        extras.unobserved = recorder.gaps.unobserved(&public.incidents, now);
         public.maintenance = current::maintenance(&self.sources, spec, &public, &mut extras).await;
         if !spec.regions.is_empty() {
             for (shown, component) in public.components.iter_mut().zip(&spec.components) {

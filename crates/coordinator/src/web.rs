@@ -18,6 +18,7 @@ mod fields;
 mod form;
 mod incidents;
 mod login;
+mod manual;
 mod mesh;
 mod monitor;
 mod overview;
@@ -130,6 +131,8 @@ fn session_routes() -> Router<Arc<Web>> {
         .route("/ui/report", get(reports::uptime))
         .route("/ui/report.csv", get(reports::csv))
         .route("/ui/monitors/{name}/past", get(reports::past_status))
+        .route("/ui/manual", get(manual::index))
+        .route("/ui/manual/{*path}", get(manual::show))
         .route("/ui/audit", get(audit::show))
         .route("/ui/mesh", get(mesh::show))
         .route("/ui/channels/{name}/test", post(mesh::test_channel))

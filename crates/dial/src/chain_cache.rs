@@ -24,6 +24,10 @@ const ENTRY_BYTES: usize = 384;
 pub(crate) struct Digest([u8; 32]);
 
 impl Digest {
+    pub(crate) const fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
     pub(crate) const EMPTY: Self = Self([0; 32]);
 
     /// Returns the digest of this one and `parts`. Each has a length prefix, so that no other list

@@ -39,6 +39,7 @@ mod route;
 mod share;
 mod sni;
 mod system;
+mod system_roots;
 pub mod tcp_info;
 mod tls;
 mod trust;

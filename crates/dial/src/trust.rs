@@ -6,18 +6,17 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
+use rustls::{CertificateError, Error};
 use x509::internal::{Chain, Client, Sent, Trusted, Verified};
 
 use crate::chain_cache::{ChainCache, Digest};
+use crate::system_roots::SystemRoots;
 
 /// The trusted CAs.
 #[derive(Debug, Clone)]
 pub(crate) struct Trust {
-    certificates: Trusted,
-    /// Mozilla's CAs, for a minimal container image that has no store. They are only names and keys,
-    /// which AWS-LC cannot use.
-    built_in: Option<Arc<RootCertStore>>,
+    system: Arc<SystemRoots>,
+    added: Trusted,
     /// Identifies the added certificates. A monitor with its own CA gets a new copy for each probe.
     digest: Digest,
     /// Only copies share it, and they have the same system CAs and algorithms.
@@ -28,11 +27,9 @@ pub(crate) struct Trust {
 impl Trust {
     /// Trusts the system's CAs.
     pub(crate) fn new(algorithms: WebPkiSupportedAlgorithms) -> Self {
-        let certificates = Trusted::default().with(rustls_native_certs::load_native_certs().certs);
-        let built_in = || Arc::new(webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
         Self {
-            built_in: certificates.is_empty().then(built_in),
-            certificates,
+            system: Arc::new(SystemRoots::load()),
+            added: Trusted::default(),
             digest: Digest::EMPTY,
             cache: Arc::default(),
             algorithms,
@@ -43,7 +40,7 @@ impl Trust {
     pub(crate) fn with(&self, more: Vec<CertificateDer<'static>>) -> Self {
         Self {
             digest: self.digest.with(more.iter().map(AsRef::as_ref)),
-            certificates: self.certificates.clone().with(more),
+            added: self.added.clone().with(more),
             ..self.clone()
         }
     }
@@ -51,11 +48,13 @@ impl Trust {
     /// Trusts only `root`, in the way of the built-in CAs.
     #[cfg(test)]
     pub(crate) fn built_in(self, root: CertificateDer<'_>) -> Self {
-        let mut roots = RootCertStore::empty();
+        let mut roots = rustls::RootCertStore::empty();
         roots.add(root).unwrap();
+        let mut snapshot = crate::system_roots::Snapshot::new(Vec::new());
+        snapshot.built_in = Some(roots);
         Self {
-            certificates: Trusted::default(),
-            built_in: Some(Arc::new(roots)),
+            added: Trusted::default(),
+            system: Arc::new(SystemRoots::starting_with(|| snapshot)),
             ..self
         }
     }
@@ -68,7 +67,10 @@ impl Trust {
         name: &ServerName<'_>,
     ) -> Digest {
         let (name, others) = (name.to_str(), intermediates.iter().map(AsRef::as_ref));
-        let parts = [name.as_bytes(), leaf].into_iter().chain(others);
+        let system = self.system.current().digest;
+        let parts = [system.as_bytes(), name.as_bytes(), leaf]
+            .into_iter()
+            .chain(others);
         self.digest.with(parts)
     }
 
@@ -88,9 +90,10 @@ impl Trust {
             client: Client::Https,
             now,
         };
+        let system = self.system.current();
         let verified = match (
-            x509::internal::verify(chain, &self.certificates),
-            &self.built_in,
+            x509::internal::verify(chain, &self.added.clone().and(&system.certificates)),
+            &system.built_in,
         ) {
             (Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)), Some(roots)) => {
                 let (parsed, algorithms) =

@@ -55,6 +55,9 @@ pub struct Header {
     /// When `team` got its first channel, if it began without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) routed_at: Option<Ms>,
+    /// How far a wrong clock has moved the times back, until that is undone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rewound_by: Option<Ms>,
     /// When a member last began to fail, or got worse, at the incident's severity.
     pub(crate) failed_at: Option<Ms>,
     /// Whether only parts of servers are known to fail at this severity, such as one tool.
@@ -102,6 +105,7 @@ impl Header {
             storm: None,
             team: None,
             routed_at: None,
+            rewound_by: None,
             failed_at: None,
             is_narrow: false,
             snoozed_until: None,

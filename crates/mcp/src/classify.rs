@@ -225,7 +225,26 @@ pub(crate) fn describe_error(error: &RpcError) -> String {
         || error.message.clone(),
         |it| format!("{}: {it}", error.message),
     );
-    format!("JSON-RPC error {code}: {}", model::text::line(&text, 120))
+    let described = format!("JSON-RPC error {code}: {}", model::text::line(&text, 120));
+    match upgrade_advice(&error.data["supported"]) {
+        Some(advice) => format!("{advice} ({described})"),
+        None => described,
+    }
+}
+
+/// Returns advice if a server offers only revisions that are newer than this release knows.
+pub(crate) fn upgrade_advice(offered: &serde_json::Value) -> Option<String> {
+    let oldest = offered
+        .as_array()?
+        .iter()
+        .filter_map(serde_json::Value::as_str)
+        .min()?;
+    let is_date = oldest.len() == 10
+        && oldest
+            .bytes()
+            .all(|byte| byte.is_ascii_digit() || byte == b'-');
+    (is_date && oldest > model::Revision::NEWEST_MODERN.as_str())
+        .then(|| format!("upgrade Parallax: the server needs the newer MCP revision {oldest}"))
 }
 
 fn describe(reply: &Reply, error: Option<&RpcError>) -> String {

@@ -128,10 +128,12 @@ pub(crate) fn initialize(result: &Value, findings: &mut Findings) -> Result<Init
         return Err(Fault::new(
             Reason::McpVersionUnsupported,
             CheckId::InitVersion,
-            format!(
-                "the server chose protocolVersion {}, which is not a known legacy revision",
-                model::text::line(version, 40)
-            ),
+            crate::classify::upgrade_advice(&[version].into()).unwrap_or_else(|| {
+                format!(
+                    "the server chose protocolVersion {}, which is not a known legacy revision",
+                    model::text::line(version, 40)
+                )
+            }),
         ));
     };
     findings.pass(CheckId::InitVersion);

@@ -11,7 +11,7 @@ crate::closed_words! {
         Protocol = "protocol",
         /// The protocol works, but a configured tool call failed.
         Tool = "tool",
-        /// The server does not match its pinned tool list or the monitor's other requirements.
+        /// The server does not match its contract or the monitor's other requirements.
         Contract = "contract",
         /// The server rejected this client through authentication, a rate limit or a firewall. This
         /// never counts as an outage.
@@ -159,7 +159,7 @@ reasons! {
     ToolMissing = "tool_missing": Tool,
     /// The tool's result is invalid or does not meet the expectations.
     ToolOutputInvalid = "tool_output_invalid": Tool,
-    /// The tool list differs from the pinned one.
+    /// The tool list differs from the contract.
     ContractDrift = "contract_drift": Contract,
         /// A check that the monitor set to severity `fail` was violated.
     CheckViolated = "check_violated": Contract,

@@ -53,7 +53,7 @@ crate::closed_words! {
         /// The witnesses' self-tests reached too few canaries to confirm that their own networks
         /// work.
         WeaklyAttested = "weakly_attested",
-        /// The server's tool list differs from the pinned one.
+        /// The server's tool list differs from the contract.
         ContractDrift = "contract_drift",
         /// The server rejects a credential that used to work, so it was probably revoked or
         /// changed.

@@ -33,6 +33,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod thread;
+pub(crate) mod timing;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,6 +88,7 @@ pub struct Outbox {
     paused: Option<BTreeSet<u64>>,
     last_sequence: u64,
     next_sweep: Ms,
+    timing: timing::Timing,
     /// What has changed since the last call of [`Self::take_writes`].
     dirty: BTreeSet<Key>,
     /// Whether restored values have not been compared with `resources` yet.

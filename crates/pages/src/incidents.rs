@@ -285,6 +285,8 @@ impl IncidentPage<'_> {
             member.state.shown()
         } else if self.is_tool_change() {
             Tone::Degraded.named("Tools changed")
+        } else if member.severity == api_types::incidents::IncidentSeverity::Warning {
+            Tone::Warn.named("Affected")
         } else {
             member.severity.tone().named(member.state.shown().word)
         }

@@ -21,6 +21,7 @@ mod gate;
 mod incidents;
 mod login;
 mod maintenance;
+mod manual;
 mod mesh;
 mod monitor;
 pub mod overview;
@@ -43,6 +44,7 @@ pub mod internal {
     pub use crate::incidents::{IncidentDetailPage, IncidentFilters, MarkedIncidentsPage};
     pub use crate::login::{InvitationPage, SsoLoginPage};
     pub use crate::maintenance::MaintenancePage;
+    pub use crate::manual::{Article, ManualPage};
     pub use crate::mesh::MeshPageWithCauses;
     pub use crate::monitor::{
         MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe, Tab,

@@ -29,6 +29,9 @@ pub struct Options {
     /// The zone of the times in a channel's messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
+    /// Whether a route also reminds of acknowledged incidents.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub weekly_reminder: bool,
     /// The origins that may embed a page.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub frame_ancestors: Vec<String>,
@@ -51,7 +54,8 @@ pub fn take_options(kind: Kind, fields: &mut Value) -> Map<String, Value> {
     match kind {
         Kind::Channel => take(fields, &["ack_links", "time_zone"]),
         Kind::StatusPage => page::take_options(fields),
-        Kind::Route | Kind::Slo => Map::new(),
+        Kind::Route => take(fields, &["weekly_reminder"]),
+        Kind::Slo => Map::new(),
     }
 }
 
@@ -174,6 +178,14 @@ pub(crate) fn describe_time_zone(schema: &mut Schema) {
         "The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.";
     if let Some(properties) = schema.get_mut("properties") {
         properties["time_zone"] = json!({ "type": ["string", "null"], "description": description });
+    }
+}
+
+/// Adds `weekly_reminder` to the schema of a route.
+pub(crate) fn describe_weekly_reminder(schema: &mut Schema) {
+    let description = "Whether an acknowledged incident gets a reminder after each week without a message. Default: false.";
+    if let Some(properties) = schema.get_mut("properties") {
+        properties["weekly_reminder"] = json!({ "type": "boolean", "description": description });
     }
 }
 

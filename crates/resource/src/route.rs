@@ -20,6 +20,7 @@ const MIN_DELAY: Duration = Duration::from_secs(1);
 /// A rule that sends matching events to channels. All matching routes apply.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(transform = crate::options::describe_weekly_reminder)]
 pub struct RouteSpec {
     /// The conditions that an event must meet. Default: none, so every event matches.
     #[serde(default, rename = "match")]

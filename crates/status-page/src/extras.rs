@@ -27,6 +27,8 @@ pub struct Extras {
     pub planned_at: BTreeMap<(Timestamp, Timestamp), Timestamp>,
     /// When a note of an incident was last corrected or withdrawn.
     pub revised: BTreeMap<String, Timestamp>,
+    /// How much of each incident was not observed, if that is more than a restart takes.
+    pub unobserved: BTreeMap<String, jiff::SignedDuration>,
 }
 
 impl Extras {

@@ -95,7 +95,13 @@ impl Html<'_> {
 
     fn lasted(&self, incident: &Incident) -> String {
         let end = incident.resolved.unwrap_or(self.page.updated);
-        wording::elapsed(incident.started, end)
+        match self.extras.unobserved.get(&incident.id) {
+            Some(missing) => format!(
+                "{}, not counting time without data",
+                wording::elapsed(incident.started + *missing, end)
+            ),
+            None => wording::elapsed(incident.started, end),
+        }
     }
 
     fn uptime(&self, component: &Component) -> Option<String> {

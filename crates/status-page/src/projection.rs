@@ -7,6 +7,7 @@
 //!
 //! This is the only module of the crate that may use Parallax's own types.
 
+mod clock_steps;
 mod days;
 mod false_alarms;
 mod gaps;
@@ -17,8 +18,9 @@ mod members;
 mod timeline;
 mod view;
 
+pub use clock_steps::ClockSteps;
 pub use false_alarms::failing_periods;
-pub use gaps::Gaps;
+pub use gaps::{Gaps, Progress};
 pub use incidents::revised;
 pub use log::Log;
 pub use members::Members;

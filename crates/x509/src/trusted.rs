@@ -36,6 +36,13 @@ impl Trusted {
         self
     }
 
+    /// Adds the certificates of `others`, after its own.
+    #[must_use]
+    pub fn and(mut self, others: &Self) -> Self {
+        self.0.extend(others.0.iter().cloned());
+        self
+    }
+
     /// Returns `true` if no certificate is trusted.
     #[must_use]
     pub fn is_empty(&self) -> bool {

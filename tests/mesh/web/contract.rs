@@ -26,7 +26,7 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
     assert_eq!(coordinator.put("docs", &spec).await.status, 201);
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     browser
-        .until("/ui/monitors/docs?tab=tools", "1 pinned tool")
+        .until("/ui/monitors/docs?tab=tools", "1 approved tool")
         .await;
 
     server.script(|script| script.tools = Some(search(&["query", "<b>tenant"])));
@@ -39,7 +39,7 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
     assert!(summary.contains("Claude"), "{summary}");
     assert!(summary.ends_with(change), "{summary}");
 
-    let page = browser.until("/ui/incidents/1", "Approve and pin").await;
+    let page = browser.until("/ui/incidents/1", "Approve this list").await;
     assert!(page.contains("/inputSchema/properties/&#60;b&#62;tenant"));
     assert!(!page.contains('`') && !page.contains("<b>tenant"), "{page}");
     let field = |name: &str| {
@@ -50,7 +50,7 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
     };
     let form = ["fingerprint", "incident"].map(|name| (name, field(name)));
     let after = browser.submit("/ui/monitors/docs/approve", &form).await;
-    assert!(after.contains("Timeline") && !after.contains("Approve and pin"));
+    assert!(after.contains("Timeline") && !after.contains("Approve this list"));
     let contract = read(&coordinator, "monitors/docs/contract").await;
     assert_eq!(contract["pin"]["fingerprint"], form[0].1);
     browser.until("/ui/incidents/1", "Approved by ").await;
@@ -71,7 +71,7 @@ async fn one_change_is_one_incident_and_one_approval_within_the_keys_monitors() 
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     for name in names {
         browser
-            .until(&format!("/ui/monitors/{name}?tab=tools"), "1 pinned tool")
+            .until(&format!("/ui/monitors/{name}?tab=tools"), "1 approved tool")
             .await;
     }
     server.script(|script| script.tools = Some(search(&["query", "tenant"])));

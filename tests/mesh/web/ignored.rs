@@ -18,7 +18,10 @@ async fn pin_two_monitors(coordinator: &Coordinator, server: &Server) -> Browser
     for name in ["a", "b"] {
         assert_eq!(coordinator.put(name, &spec).await.status, 201);
         browser
-            .until(&format!("/ui/monitors/{name}?tab=tools"), "3 pinned tools")
+            .until(
+                &format!("/ui/monitors/{name}?tab=tools"),
+                "3 approved tools",
+            )
             .await;
     }
     browser

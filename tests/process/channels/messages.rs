@@ -82,7 +82,7 @@ fn each_incident_event_is_recognisable() {
         (
             about(Change::Resolved, resolved(drill)),
             "[DRILL] RESOLVED: docs",
-            "is a drill",
+            "Nothing is down",
         ),
         (
             about(Change::Opened, regional),

@@ -92,10 +92,16 @@ async fn mail_and_listed_hosts_do_not_use_the_proxy() {
 
 #[tokio::test]
 async fn the_coordinator_uses_the_proxy_of_its_flag_and_hides_the_login() {
+    for flag in ["--notification-proxy", "--outbound-proxy"] {
+        assert_proxied(flag).await;
+    }
+}
+
+async fn assert_proxied(flag: &str) {
     // A server that accepts any request can stand in for a proxy that forwards plain HTTP.
     let proxy = Receiver::start(Service::Webhook).await.unwrap();
     let url = format!("http://Aladdin:open%20sesame@{}", proxy.address());
-    let rig = Rig::start(&[ALLOW, ["--notification-proxy", &url]].concat()).await;
+    let rig = Rig::start(&[ALLOW, [flag, &url]].concat()).await;
     let receiver = Receiver::start(Service::Webhook).await.unwrap();
     rig.call("PUT", "channels/ops", &receiver.channel()).await;
     let test = async || {
@@ -110,4 +116,27 @@ async fn the_coordinator_uses_the_proxy_of_its_flag_and_hides_the_login() {
     proxy.fail_next(Reply::text(502, request.header("proxy-authorization")));
     assert_eq!(test().await["detail"], "HTTP 502: Basic (hidden)");
     assert!(!rig.log().contains("sesame"));
+}
+
+#[tokio::test]
+async fn heartbeats_and_pushes_use_the_outbound_proxy() {
+    let proxy = ConnectProxy::start(Manner::Refuse(503)).await.unwrap();
+    let [heartbeat, push] = [(); 2].map(|()| testbed::free_address());
+    let mut rig = Rig::with_server().await;
+    let settings = format!(
+        "outbound-proxy = 'env'\nheartbeat-url = 'https://{heartbeat}/'\n[push.metrics]\nprotocol = 'remote-write'\nurl = 'https://{push}/'"
+    );
+    std::fs::write(rig.path("settings.toml"), settings).unwrap();
+    rig.variables = vec![
+        ("https_proxy", format!("http://{}", proxy.address())),
+        ("no_proxy", "example.test".into()),
+    ];
+
+    rig.start_coordinator(&["--config", &rig.path("settings.toml")])
+        .await;
+
+    for address in [heartbeat, push] {
+        let line = format!("CONNECT {address} HTTP/1.1");
+        support::wait::until(90, &line, async || proxy.log().contains(&line)).await;
+    }
 }

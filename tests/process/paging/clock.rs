@@ -1,10 +1,9 @@
 //! The coordinator's wall clock steps while it runs.
 
-use std::process::Command;
+mod months;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
-use support::process::{Daemon, binary};
 
 use super::pager::State::{Resolved, Triggered};
 use super::{Mesh, PAGE_SECONDS};
@@ -20,25 +19,31 @@ async fn alerts_follow_a_step_back() {
     step_during_an_outage(-8).await;
 }
 
+/// Starts a coordinator whose clock has the offset in the file `clock`.
+async fn rig_with_clock() -> Option<Rig> {
+    let faketime = support::real::faketime()?;
+    let mut rig = Rig::with_server().await;
+    std::fs::write(rig.path("clock"), "+0").unwrap();
+    rig.variables = vec![
+        (
+            "LD_PRELOAD",
+            std::path::Path::new(&faketime).display().to_string(),
+        ),
+        ("FAKETIME_TIMESTAMP_FILE", rig.path("clock")),
+        ("FAKETIME_CACHE_DURATION", "1".into()),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()),
+    ];
+    rig.start_coordinator(&ALLOW).await;
+    Some(rig)
+}
+
 async fn step_during_an_outage(hours: i64) {
-    let Some(faketime) = support::real::faketime() else {
+    let Some(mut rig) = rig_with_clock().await else {
         return;
     };
-    let mut rig = Rig::with_server().await;
     let clock = rig.path("clock");
-    std::fs::write(&clock, "+0").unwrap();
-    let mut command = Command::new(binary("parallax-coordinator"));
-    command
-        .args(ALLOW)
-        .args(["--data-dir", &rig.path("data")])
-        .args(["--grpc-listen", &rig.grpc.to_string()])
-        .args(["--http-listen", &rig.http.to_string()])
-        .env("LD_PRELOAD", faketime)
-        .env("FAKETIME_TIMESTAMP_FILE", &clock)
-        .env("FAKETIME_CACHE_DURATION", "1")
-        .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-    rig.coordinator = Some(Daemon::run(command, rig.path("coordinator.log").as_ref()));
-    rig.until_logged("listening").await;
+    // The agents keep the real time.
+    rig.variables.clear();
     let mesh = Mesh::around(rig).await;
     let pager = mesh.pager("pager").await;
     let (docs, shop) = tokio::join!(

@@ -89,7 +89,7 @@ impl ToolChange {
             let changes = self
                 .changes
                 .as_deref()
-                .unwrap_or("the tool list differs from the pinned one");
+                .unwrap_or("the tool list differs from the contract");
             self.changes = Some(format!("{versions}; {changes}"));
         }
         self
@@ -111,7 +111,7 @@ impl ToolChange {
         let summary = self
             .changes
             .as_deref()
-            .unwrap_or("The tool list differs from the pinned one");
+            .unwrap_or("The tool list differs from the contract");
         let is_breaking = self.class == Some(ChangeClass::Breaking);
         Signal::Failing(Condition {
             delay: if is_breaking { 0 } else { DRIFT_DELAY },

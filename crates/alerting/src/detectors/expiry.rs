@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api_types::member_facts::MemberFacts;
 use assessment::internal::{Closure, Concern};
 use incident::internal::{Engine, Topic};
 use incident::{Condition, Group, Ms, Signal, Subject};
@@ -141,6 +142,23 @@ impl Expiries {
         }
     }
 
+    /// Returns the facts of a warning, from which its last reminder is timed.
+    fn facts(&self, signal: &Signal) -> Option<MemberFacts> {
+        let Signal::Failing(condition) = signal else {
+            return None;
+        };
+        let first = self
+            .certificate
+            .into_iter()
+            .chain(self.due_credential())
+            .min()?;
+
+        let mut facts = MemberFacts::default();
+        facts.remark.clone_from(&condition.details.summary);
+        facts.expires_at = Timestamp::from_second(first).ok().map(Into::into);
+        Some(facts)
+    }
+
     /// Returns whether the subject's warning is about the certificate that the server still has.
     fn is_unrenewed(&self, engine: &Engine, subject: &Subject) -> bool {
         let expires_at = self
@@ -175,7 +193,10 @@ impl Detector for ExpiryDetector {
             if signal == Signal::Clear && expiries.is_unrenewed(engine, &subject) {
                 return Detection::ending(engine, facts, subject, Some(Closure::Edited));
             }
-            Some(Detection::new(engine, subject, signal, now))
+            let facts = expiries.facts(&signal);
+            let mut detection = Detection::new(engine, subject, signal, now);
+            detection.update.facts = facts;
+            Some(detection)
         });
         detections.collect()
     }

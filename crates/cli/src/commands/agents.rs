@@ -177,6 +177,12 @@ async fn list(output: DataFormat, api: &Options) -> Result<(), Error> {
     let response = api.send(&Request::get("/api/v1/agents")).await?;
     let detail: AgentListDetail = response.parse()?;
     output.print(&response.parse::<Value>()?, &render_list(&detail))?;
+    if !detail.outdated.is_empty() && !output.is_json() {
+        style::eprint(&format!(
+            "outdated: {}; see `parallax agents upgrades`\n",
+            join(&detail.outdated, ", ")
+        ));
+    }
     output.explain_empty(
         detail.list.agents.is_empty(),
         "there are no agents yet; start the coordinator with --local-agent, or enrol one with \
@@ -308,7 +314,7 @@ async fn upgrades(output: DataFormat, api: &Options) -> Result<(), Error> {
              upgrade\n"
         ));
     } else if outdated > 0 && now.is_empty() {
-        style::eprint("other agents are offline; run this again when they have reconnected\n");
+        style::eprint("some agents are offline; run this again when they have reconnected\n");
     }
     Ok(())
 }

@@ -106,7 +106,14 @@ impl ListArgs {
         }
         self.output.print(&raw, &table(&rows))?;
         let (noun, key) = (kind.noun(), kind.plural());
-        let hint = format!("There are no {noun}s. Add `{key}` to a file and run `parallax apply`.");
+        let hint = match kind {
+            Kind::Channel | Kind::Route => {
+                format!("There are no {noun}s. Add one with `parallax {noun} add`.")
+            }
+            Kind::Slo | Kind::StatusPage => {
+                format!("There are no {noun}s. Add `{key}` to a file and run `parallax apply`.")
+            }
+        };
         self.output.explain_empty(all.is_empty(), &hint);
         Ok(exit::HEALTHY)
     }

@@ -123,7 +123,7 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
     }
     let path = monitor_path(monitor, &format!("/transitions?limit={RECENT_TRANSITIONS}"));
     let recent: TransitionList = api.call(&Request::get(&path)).await?;
-    text += &render_transitions(&recent.transitions);
+    text += &render_transitions(&recent.transitions, &status.why);
     Ok(wrap::paragraphs(&text))
 }
 
@@ -204,25 +204,26 @@ fn render_details(status: &Status) -> String {
     }
     let witnesses = &status.witnesses;
     // A fleet that is too small for its quorum can still page on weak evidence.
-    let is_too_small = witnesses.independent < witnesses.quorum;
-    let subject = if is_too_small {
-        "a quorum"
+    let rule = if witnesses.independent < witnesses.quorum {
+        String::new()
     } else {
-        "an outage"
+        format!(
+            "; an outage needs {}",
+            plural(
+                witnesses.quorum.into(),
+                "failing witness",
+                "failing witnesses"
+            )
+        )
     };
     lines.push_str(&format!(
-        "{}, {}; {subject} needs {}\n",
+        "{}, {}{rule}\n",
         plural(witnesses.assigned as u64, "agent", "agents"),
         plural(
             witnesses.independent.into(),
             "independent witness",
             "independent witnesses"
-        ),
-        plural(
-            witnesses.quorum.into(),
-            "failing witness",
-            "failing witnesses"
-        ),
+        )
     ));
     if let Some(load) = &status.load
         && let Some(throttle) = &load.thinned
@@ -248,16 +249,21 @@ fn render_details(status: &Status) -> String {
 }
 
 /// Renders a table of transitions, oldest first. Returns an empty string if there are none.
-fn render_transitions(transitions: &[Transition]) -> String {
+/// It leaves out the caveats that `current`, the present explanation, has already given.
+fn render_transitions(transitions: &[Transition], current: &str) -> String {
     if transitions.is_empty() {
         return String::new();
     }
     let mut rows = vec![["TRANSITION AT", "VERDICT", "WHY"].map(str::to_owned)];
     for transition in transitions {
+        let why = match transition.why.split_once(". ") {
+            Some((answer, caveats)) if current.ends_with(caveats) => answer,
+            Some(_) | None => &transition.why,
+        };
         rows.push([
             seconds(transition.at),
             verdict_word(&transition.verdict, transition.reason.as_deref()),
-            prose(&transition.why),
+            prose(why),
         ]);
     }
     format!("\n{}", table(&rows))
@@ -419,7 +425,7 @@ us-1   us      parallax-testbed 1  -
         let mut status = docs();
         status["witnesses"]["independent"] = json!(1);
         let shown = render_details(&parse(&status));
-        assert!(shown.contains("witness; a quorum needs 2 "), "{shown}");
+        assert!(shown.contains("1 independent witness\n"), "{shown}");
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(crate) fn next_step(reason: Reason, report: &Report) -> String {
         Reason::RateLimited => "wait, then probe less often".to_owned(),
         Reason::McpVersionUnsupported => {
             "check which versions the server supports: try --era legacy or --era modern \
-             with --output json"
+             with --output json. If they are newer, upgrade Parallax"
                 .to_owned()
         }
         Reason::ToolMissing => {

@@ -48,6 +48,23 @@ pub(crate) struct ApiKeys {
 }
 
 impl ApiKeys {
+    /// Returns the keys that have an expiry. An unreadable key has a warning of its own.
+    pub(crate) async fn dated(&self) -> Result<Vec<alerting::internal::DatedKey>, StoreError> {
+        let rows: Vec<_> = crate::base::table::Entries::new(&self.store, Kind::ApiKey.into(), "")
+            .collect()
+            .await?;
+        let keys = rows.into_iter().filter_map(|(id, row)| {
+            let record = KeyRecord::decode(&row).ok()?;
+            Some(alerting::internal::DatedKey {
+                validity: record.created_at_ms..record.expires_at_ms?,
+                used_at: record.last_used_at_ms.max(self.access.last_used(&id)),
+                name: record.name,
+                id,
+            })
+        });
+        Ok(keys.collect())
+    }
+
     /// Stores the last-use times of keys. They need not be exact, so this runs only periodically.
     /// Times that the store rejects are retried on the next call.
     pub(crate) async fn write_uses(&self) -> Result<(), StoreError> {

@@ -1,6 +1,7 @@
 //! Handlers that list the agents and recommend upgrades.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use api_types::Time;
 use api_types::agents::{Agent, AgentActivity, AgentList, AgentListDetail, AgentState, Upgrades};
@@ -11,8 +12,11 @@ use axum::response::Response;
 use super::Shared;
 use super::listing::Listing;
 use super::problem::Problem;
+use crate::control::upgrades::is_outdated;
 use crate::fleet::connections::AgentView;
+use crate::fleet::contacts;
 use crate::identity::roster;
+use crate::state::AppState;
 
 pub(super) async fn upgrades(State(state): Shared) -> Result<Json<Upgrades>, Problem> {
     let upgrades = state.agents.upgrades.upgrades().await?;
@@ -26,11 +30,7 @@ pub(super) async fn upgrades(State(state): Shared) -> Result<Json<Upgrades>, Pro
 
 pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Response, Problem> {
     let now = tokio::time::Instant::now().into_std();
-    let views = state.agents.fleet.views(now).into_iter();
-    let mut views: BTreeMap<String, AgentView> = views
-        .filter(|view| view.has_reported)
-        .map(|view| (view.id.clone(), view))
-        .collect();
+    let mut views = known_agents(&state, now).await?;
     let states = &state.monitors.status;
     let members = roster::members(&state.store).await?.into_iter();
     let members = members.filter(|member| listing.matches(&member.location.labels));
@@ -74,6 +74,13 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
     let failing = connected.filter(|it| reports.settings(&it.id).is_dns_failing == Some(true));
     detail.dns_failing = failing.map(|it| it.id.clone()).collect();
     for agent in &detail.list.agents {
+        if agent
+            .activity
+            .as_ref()
+            .is_some_and(|activity| is_outdated(&activity.version))
+        {
+            detail.outdated.push(agent.id.clone());
+        }
         let settings = reports.settings(&agent.id);
         if settings.is_proxied == Some(true) {
             detail.proxied.push(agent.id.clone());
@@ -83,6 +90,28 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         }
     }
     Ok(listing.respond(&detail, detail.list.next_cursor.as_deref()))
+}
+
+/// Returns the agents that have reported, to this process or an earlier one.
+async fn known_agents(
+    state: &AppState,
+    now: Instant,
+) -> Result<BTreeMap<String, AgentView>, Problem> {
+    let mut stored = contacts::read(&state.store).await?;
+    let views = state
+        .agents
+        .fleet
+        .views(now)
+        .into_iter()
+        .filter_map(|mut view| {
+            if !view.has_reported {
+                let contact = stored.remove(&view.id)?;
+                view.version = contact.version;
+                view.heard_at = contact.heard_at;
+            }
+            Some((view.id.clone(), view))
+        });
+    Ok(views.collect())
 }
 
 fn activity(view: AgentView) -> AgentActivity {

@@ -66,6 +66,12 @@ pub(super) async fn create(State(state): Shared) -> Result<Response, Problem> {
             tracing::warn!(%error, "a backup was aborted before it was complete");
         }
         drop((snapshot, permit));
+
+        if result.is_ok()
+            && let Err(error) = Handle::current().block_on(state.upkeep.record_backup(&state.store))
+        {
+            tracing::warn!(%error, "cannot store the time of a backup");
+        }
         result
     });
     // An error aborts the response, so that the client cannot mistake it for a complete backup.

@@ -110,14 +110,14 @@ impl ControlTasks {
         state: &AppState,
         data: &DataPlane,
         owners: Option<Arc<Owners>>,
-        config: &Config,
+        config: &super::Settings,
         supervisor: &Supervisor,
     ) -> anyhow::Result<Self> {
         let mut abortable = supervisor.group();
         if let Some(heartbeat) = config.heartbeat.clone() {
             let sender = Arc::new(HeartbeatSender {
                 heartbeat,
-                dialer: config.dialer().context("heartbeat-url")?,
+                dialer: config.outbound_dialer().context("heartbeat-url")?,
                 store: data.store.clone(),
                 ledger: data.ledger.clone(),
                 liveness: data.liveness.clone(),
@@ -126,6 +126,19 @@ impl ControlTasks {
             });
             abortable.spawn("heartbeat", sender.run());
         }
+        #[cfg(feature = "rocksdb")]
+        if let super::config::Storage::Embedded { folder, .. } = &config.storage
+            && !state.options.is_replica
+        {
+            abortable.spawn(
+                "checkpoint-expiry",
+                super::store_upgrade::expire(folder.clone(), data.rollups.clone()),
+            );
+        }
+        abortable.spawn(
+            "agent-contacts",
+            crate::fleet::contacts::record(state.store.clone(), state.agents.fleet.clone()),
+        );
         spawn_agent_tasks(state, &mut abortable);
         abortable.spawn("maintenance", state.monitors.maintenance.clone().run());
         abortable.spawn("monitor-sweep", state.monitors.registry.clone().run_sweep());

@@ -6,6 +6,7 @@
 
 use std::ops::Deref;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use notify::NotificationProxy;
@@ -21,6 +22,7 @@ use super::{replica, run_supervised};
 use crate::access::sso::Sso;
 use crate::access::sso::settings::SingleSignOn;
 use crate::base::tasks::Supervisor;
+use crate::base::upkeep::Upkeep;
 use crate::control::feed::FeedConsumers;
 use crate::deploys::PrometheusAccess;
 use crate::identity::acme::Renewer;
@@ -32,8 +34,11 @@ pub(crate) struct Settings {
     pub(crate) base: Config,
     pub(crate) acme: Option<Acme>,
     pub(crate) described: Vec<String>,
+    pub(crate) manual: fn(&str) -> Option<&'static [u8]>,
+    pub(crate) upkeep: Arc<Upkeep>,
     pub(crate) groups_storms: bool,
     pub(crate) notification_proxy: Option<NotificationProxy>,
+    outbound_proxy: Option<agent::ProbeProxy>,
     pub(crate) probe_proxy: Option<agent::ProbeProxy>,
     pub(crate) prometheus_access: PrometheusAccess,
     pub(crate) release_dir: Option<PathBuf>,
@@ -44,16 +49,31 @@ pub(crate) struct Settings {
 impl Settings {
     pub(super) fn api_certificate(&self) -> anyhow::Result<Option<ApiCertificate>> {
         let Some(acme) = self.acme.clone() else {
-            return Ok(self.http_tls.clone().map(ApiCertificate::Files));
+            return Ok(self
+                .http_tls
+                .clone()
+                .map(|files| ApiCertificate::Files(files, Arc::clone(&self.upkeep))));
         };
-        let renewer = Renewer::new(acme.enrolment, self.dialer()?, acme.health)?;
+        let renewer = Renewer::new(acme.enrolment, self.outbound_dialer()?, acme.health)?;
         Ok(Some(ApiCertificate::Acme(Box::new(renewer))))
     }
 
     /// Returns the dialer for monitors' authorization servers.
     pub(super) fn oauth_dialer(&self) -> Result<dial::Dialer, dial::SetupError> {
+        self.dialer_through(self.probe_proxy.as_ref())
+    }
+
+    /// Returns the dialer for channels, and for the services in the settings.
+    pub(super) fn outbound_dialer(&self) -> Result<dial::Dialer, dial::SetupError> {
+        self.dialer_through(self.outbound_proxy.as_ref())
+    }
+
+    fn dialer_through(
+        &self,
+        proxy: Option<&agent::ProbeProxy>,
+    ) -> Result<dial::Dialer, dial::SetupError> {
         let dialer = self.dialer()?;
-        Ok(match &self.probe_proxy {
+        Ok(match proxy {
             Some(proxy) => proxy.attach(dialer),
             None => dialer,
         })
@@ -72,7 +92,7 @@ impl Settings {
             Ok(Sso::new(
                 settings.0,
                 self.external_url.clone(),
-                self.dialer()?,
+                self.outbound_dialer()?,
             ))
         };
         self.sso.clone().map(start).transpose()
@@ -85,9 +105,12 @@ impl From<Config> for Settings {
             base,
             acme: None,
             described: Vec::new(),
+            manual: |_| None,
+            upkeep: Arc::default(),
             groups_storms: true,
             shares_http_listen: false,
             notification_proxy: None,
+            outbound_proxy: None,
             probe_proxy: None,
             prometheus_access: PrometheusAccess::default(),
             release_dir: None,
@@ -158,6 +181,13 @@ impl Coordinator {
     /// Sends the HTTP requests of notification channels through `proxy`.
     pub fn with_notification_proxy(mut self, proxy: NotificationProxy) -> Self {
         self.settings.notification_proxy = Some(proxy);
+        self
+    }
+
+    /// Sends the HTTP requests to channels and to the services in the settings through `proxy`, if
+    /// any. A proxy for notifications or for single sign-on takes precedence.
+    pub fn with_outbound_proxy(mut self, proxy: Option<agent::ProbeProxy>) -> Self {
+        self.settings.outbound_proxy = proxy;
         self
     }
 
@@ -249,6 +279,12 @@ impl Coordinator {
             ),
             _ => Ok(()),
         }
+    }
+
+    /// Serves the manual in the web UI. `read` returns a file by its path below `docs`.
+    pub fn with_manual(mut self, read: fn(&str) -> Option<&'static [u8]>) -> Self {
+        self.settings.manual = read;
+        self
     }
 
     /// Sets the lines that `GET /api/v1/settings` returns for bug reports. They must hold no secret.

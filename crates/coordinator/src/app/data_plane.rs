@@ -121,7 +121,7 @@ impl DataPlane {
 }
 
 /// Opens the queues of the push targets, on disk if there is a data directory.
-pub(super) fn push_targets(config: &Config) -> anyhow::Result<Arc<PushTargets>> {
+pub(super) fn push_targets(config: &super::Settings) -> anyhow::Result<Arc<PushTargets>> {
     let data_dir = match &config.storage {
         Storage::Embedded { folder, .. } => Some(folder.as_path()),
         Storage::Memory(_) => None,
@@ -130,5 +130,6 @@ pub(super) fn push_targets(config: &Config) -> anyhow::Result<Arc<PushTargets>> 
         &config.pushing,
         data_dir,
         config.http_listen,
+        &config.outbound_dialer()?,
     )?))
 }

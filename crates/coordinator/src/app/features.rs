@@ -12,16 +12,15 @@ use std::sync::Arc;
 use store::DynStore;
 
 use super::builder::Settings;
-use crate::access::audit::AuditLog;
 use crate::base::tasks::TaskGroup;
 use crate::control::feed::FeedConsumers;
 use crate::resources::Resources;
-use crate::state::{Agents, AppState, Evidence, Features, Monitors, Scheduling};
+use crate::state::{Agents, AppState, Clients, Evidence, Features, Monitors, Scheduling};
 use crate::status::access_histories::AccessHistories;
 
 /// The components on which the services are built.
 pub(super) struct Parts<'a> {
-    pub(super) audit: &'a Arc<AuditLog>,
+    pub(super) clients: &'a Clients,
     pub(super) config: &'a Settings,
     pub(super) is_replica: bool,
     pub(super) store: &'a DynStore,
@@ -40,6 +39,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
     let slos = slos::build(parts).await?;
     let incidents = incidents::build(parts, &notifier, &deploys, &slos).await?;
     let status_pages = status_pages::build(parts, &incidents).await?;
+    notifier.set_last_active(status_pages.gaps().last_tick());
     Ok(Features {
         notifier,
         deploys,

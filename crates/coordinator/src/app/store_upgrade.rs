@@ -1,8 +1,9 @@
 //! Lets only a successful start raise the embedded store's format.
 
 use std::convert::Infallible;
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use store_rocksdb::OpenError;
@@ -10,10 +11,12 @@ use store_rocksdb::internal::{CHECKPOINT_DAYS, Upgrade, expire_checkpoint};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::history::rollups::Rollups;
+
 /// How long the tasks of a failed start may take to release the store.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(100);
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs a coordinator on the store in `folder`. Undoes its upgrade of the store if it ends without
 /// cancelling `started`. `run` receives the store's format if that is an older one.
@@ -37,7 +40,7 @@ pub(super) async fn guard<F: Future<Output = anyhow::Result<()>>>(
                  `parallax-coordinator downgrade`"
             );
         }
-        expire(folder).await
+        std::future::pending::<Infallible>().await
     };
     let result = tokio::select! {
         result = run(upgrade.as_ref().map(|upgrade| upgrade.from)) => result,
@@ -71,10 +74,11 @@ async fn undo(upgrade: &Upgrade) {
     }
 }
 
-async fn expire(folder: &Path) -> Infallible {
+/// Deletes the checkpoint when it has expired. Runs until it is aborted.
+pub(super) async fn expire(folder: PathBuf, rollups: Arc<Rollups>) {
     loop {
-        let folder = folder.to_owned();
-        let now = telemetry::clock::wall().into();
+        let folder = folder.clone();
+        let now = UNIX_EPOCH + Duration::from_millis(rollups.reference_ms());
         let task = tokio::task::spawn_blocking(move || expire_checkpoint(&folder, now));
         match task.await.unwrap_or_else(|error| Err(error.into())) {
             Ok(true) => tracing::info!("data-dir: deleted the copy from before the upgrade"),

@@ -82,7 +82,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
         rollups: data.rollups.clone(),
     };
     let parts = Parts {
-        audit: &clients.audit,
+        clients: &clients,
         access: Arc::default(),
         config,
         is_replica: wiring.owners.is_some(),
@@ -93,11 +93,13 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
         scheduling: &scheduling,
         evidence: &evidence,
     };
+    config.upkeep.load(&wiring.store).await?;
     let features = features::build(&parts).await?;
     let metrics = wiring.metrics(&parts, &clients, &diagnostics, &features);
     Ok(AppState {
         options: HandlerOptions {
             described_settings: config.described.clone(),
+            manual: config.manual,
             public_summary: config.public_summary,
             endpoint: config.agent_endpoint(grpc),
             is_replica: wiring.owners.is_some(),
@@ -114,6 +116,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
         resources,
         features,
         metrics,
+        upkeep: config.upkeep.clone(),
         reports: Semaphore::new(1),
         backups: Arc::new(Semaphore::new(1)),
     })
@@ -257,7 +260,9 @@ impl<'a> Wiring<'a> {
         let audit = AuditLog::open(&self.store, config.audit.clone()).await?;
         keys::load_admin_key(&self.store, config.admin_key_file.as_deref()).await?;
         // Without a dialer, only requests to OIDC issuers fail.
-        let access = Arc::new(Access::new(config.access_options(config.dialer().ok())));
+        let access = Arc::new(Access::new(
+            config.access_options(config.outbound_dialer().ok()),
+        ));
         let keys = Arc::new(ApiKeys {
             store: self.store.clone(),
             access: access.clone(),
@@ -370,6 +375,7 @@ impl<'a> Wiring<'a> {
         let exporter = self.data.exporter.clone();
         exporter.attach(ControlPlane {
             started: self.started,
+            upkeep: parts.config.upkeep.clone(),
             access: clients.access.clone(),
             fleet: self.fleet.clone(),
             commands: self.commands.clone(),

@@ -9,9 +9,13 @@ use schedule::upgrade::{Watched, advise};
 use store::{DynStore, StoreError};
 
 use crate::fleet::connections::Fleet;
+use crate::fleet::contacts::{self, Contact};
 use crate::identity::roster;
 use crate::scheduling::assignment::Assignments;
 use crate::status::reader::StatusReader;
+
+/// An agent that has been offline for longer is not being upgraded.
+const MAX_UPGRADE_SECONDS: f64 = 600.0;
 
 /// The outdated agents, and which of them can be taken offline now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +35,11 @@ pub(crate) fn version() -> String {
     telemetry::build::semver(env!("CARGO_PKG_VERSION"))
 }
 
+/// Returns whether an agent with this version needs an upgrade.
+pub(crate) fn is_outdated(agent_version: &str) -> bool {
+    !agent_version.is_empty() && agent_version != version()
+}
+
 /// Finds the outdated agents that can be upgraded without weakening a quorum.
 #[derive(Debug)]
 pub(crate) struct UpgradeAdvisor {
@@ -41,6 +50,37 @@ pub(crate) struct UpgradeAdvisor {
 }
 
 impl UpgradeAdvisor {
+    /// Returns the latest contact with each agent, and the agents that are not worth waiting for.
+    async fn contacts(
+        &self,
+        now: std::time::Instant,
+    ) -> Result<(BTreeMap<String, Contact>, BTreeSet<String>), StoreError> {
+        let mut stored = contacts::read(&self.store).await?;
+        let mut gone = BTreeSet::new();
+        let wall = telemetry::clock::wall().as_duration().as_secs_f64();
+        for view in self.fleet.views(now) {
+            // Without a report, the view has only the start of this process.
+            let earlier = stored.get(&view.id).filter(|_| !view.has_reported);
+            let heard_at = earlier.map_or(view.heard_at, |contact| {
+                view.heard_at
+                    .min(contact.heard_at + contacts::CONNECTED_LAG_SECONDS)
+            });
+            if wall - heard_at > MAX_UPGRADE_SECONDS {
+                gone.insert(view.id.clone());
+            }
+            if view.has_reported {
+                stored.insert(
+                    view.id,
+                    Contact {
+                        version: view.version,
+                        heard_at: view.heard_at,
+                    },
+                );
+            }
+        }
+        Ok((stored, gone))
+    }
+
     /// Returns the current upgrade advice.
     pub(crate) async fn upgrades(&self) -> Result<Upgrades, StoreError> {
         let version = version();
@@ -61,10 +101,11 @@ impl UpgradeAdvisor {
             (agent, candidate)
         });
         let candidates: BTreeMap<&str, Candidate<'_>> = candidates.collect();
-        let versions = self.fleet.failure_domains();
+        let (stored, gone) = self.contacts(now).await?;
         let is_outdated = |agent: &&str| {
-            let known = versions.get(*agent);
-            known.is_some_and(|known| known.version.as_ref().is_some_and(|own| *own != version))
+            stored
+                .get(*agent)
+                .is_some_and(|contact| is_outdated(&contact.version))
         };
         let outdated: Vec<&str> = candidates.keys().copied().filter(is_outdated).collect();
         let mut monitors = BTreeSet::new();
@@ -81,12 +122,19 @@ impl UpgradeAdvisor {
         let monitors = monitors.iter().map(|(watchers, quorum)| Watched {
             agents: watchers
                 .iter()
+                .filter(|agent| !gone.contains(&agent[..]))
                 .filter_map(|agent| candidates.get(&agent[..]).copied())
                 .collect(),
             quorum: *quorum,
         });
         let monitors: Vec<Watched<'_>> = monitors.collect();
-        let advice = advise(&outdated, &monitors);
+        let online = Vec::from_iter(
+            outdated
+                .iter()
+                .copied()
+                .filter(|agent| self.fleet.is_connected(agent) || self.fleet.is_alive(agent, now)),
+        );
+        let advice = advise(&online, &monitors);
         let owned = |agents: &[&str]| agents.iter().map(|agent| (*agent).to_owned()).collect();
         Ok(Upgrades {
             outdated: owned(&outdated),

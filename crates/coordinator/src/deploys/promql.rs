@@ -155,7 +155,14 @@ impl Prometheus {
         let mut request = Fetch::new(Method::GET, url);
         (request.most_bytes, request.patience) = (MAX_RESPONSE_BYTES, QUERY_TIMEOUT);
         request.headers.extend(access.headers.clone());
-        let response = fetch_over(connection, &self.dialer, Origin::Remote, request).await;
+        // The operator chose both the URL and the proxy, which resolves the name.
+        let is_proxied = dial::internal::EgressProxy::for_url(&self.dialer, request.url).is_some();
+        let origin = if is_proxied {
+            Origin::Operator
+        } else {
+            Origin::Remote
+        };
+        let response = fetch_over(connection, &self.dialer, origin, request).await;
         let response = response.map_err(|error| {
             if fetch::internal::reason(&error) == Some(Reason::DnsBlockedAddr) {
                 return "the address of --prometheus-url is blocked; add it to --allow".to_owned();

@@ -1,4 +1,4 @@
-//! Determines the reference time against which the age of evidence and rollups is measured.
+//! Determines the reference time against which the age of all stored history is measured.
 //!
 //! Deletion is permanent, and a clock can briefly be wrong by months. After the clock jumps
 //! forward, data therefore does not age until evidence has arrived for a day at the new time.

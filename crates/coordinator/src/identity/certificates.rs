@@ -8,11 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use listen::tls::{self, BadTls, InForce};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use telemetry::reread::{self, OfFiles};
 use telemetry::signal::Hangup;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::tasks::TaskGroup;
+use crate::base::upkeep::Upkeep;
 use crate::identity::acme::Renewer;
 use crate::identity::ca::CaManager;
 use crate::identity::tls::AgentTls;
@@ -23,7 +26,7 @@ const ALPN: [&str; 2] = ["h2", "http/1.1"];
 /// The source of the API's certificate.
 pub(crate) enum ApiCertificate {
     /// The files with the chain and the key.
-    Files((PathBuf, PathBuf)),
+    Files((PathBuf, PathBuf), Arc<Upkeep>),
     Acme(Box<Renewer>),
 }
 
@@ -46,8 +49,9 @@ impl Certificates {
         let agents = AgentTls::new(ca.roots(), now)?;
         let api = match api {
             None => None,
-            Some(ApiCertificate::Files(files)) => {
-                let api = HttpTls::new(files)?;
+            Some(ApiCertificate::Files(files, upkeep)) => {
+                let api = HttpTls::new(files, upkeep)?;
+                api.publish_validity();
                 let config = api.config.clone();
                 tasks.spawn("http-certificate-reload", api.watch(stopping.clone()));
                 Some(config)
@@ -78,16 +82,31 @@ struct HttpTls {
     key: PathBuf,
     config: InForce,
     is_good: AtomicBool,
+    upkeep: Arc<Upkeep>,
 }
 
 impl HttpTls {
-    fn new((certificate, key): (PathBuf, PathBuf)) -> Result<Self, BadTls> {
+    fn new((certificate, key): (PathBuf, PathBuf), upkeep: Arc<Upkeep>) -> Result<Self, BadTls> {
         Ok(Self {
             config: InForce::new(tls::from_files(&certificate, &key, &ALPN)?),
             certificate,
             key,
             is_good: AtomicBool::new(true),
+            upkeep,
         })
+    }
+
+    fn publish_validity(&self) {
+        *self.upkeep.certificate.lock() = self.read_validity();
+    }
+
+    fn read_validity(&self) -> Option<std::ops::Range<u64>> {
+        let leaf =
+            CertificateDer::from_pem_slice(&input::file::pem(&self.certificate).ok()?).ok()?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&leaf).ok()?;
+        let [start, end] = [parsed.validity.not_before, parsed.validity.not_after]
+            .map(|time| time.timestamp().max(0).unsigned_abs() * 1000);
+        Some(start..end)
     }
 
     /// Reloads the files when they change or on SIGHUP, until `stopping` is cancelled.
@@ -118,6 +137,7 @@ impl OfFiles for HttpTls {
         let loaded = tls::from_files(&self.certificate, &self.key, &ALPN);
         self.is_good.store(loaded.is_ok(), Ordering::Relaxed);
         self.config.set(loaded.map_err(|error| error.to_string())?);
+        self.publish_validity();
         Ok(())
     }
 }

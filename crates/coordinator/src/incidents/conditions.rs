@@ -46,6 +46,9 @@ impl Scan {
         self.findings.add_agents(agents.collect(), paths.collect());
         self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);
+        if let Some(validity) = &*sources.upkeep.certificate.lock() {
+            self.findings.add_own_certificate(validity, now);
+        }
         for (index, (domain, renewal)) in sources.acme.iter().flatten().enumerate() {
             let signal = match renewal.lock().clone() {
                 Renewal::Current => continue,

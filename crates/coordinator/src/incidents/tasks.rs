@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use alerting::internal::Findings;
+use alerting::internal::{DatedKey, Findings};
 use assessment::internal::is_refusal;
 use incident::{MINUTE, Ms, Observation, Subject};
 use store::{Store as _, StoreError, Transaction};
@@ -23,11 +23,13 @@ const SCAN_TICKS: u64 = 2;
 /// Each full group of this many contracts, certificates and credentials that a scan examines adds
 /// one scan to the interval until they are examined again.
 const EXAMINED_PER_SCAN: usize = 300;
+/// Number of ticks between reads of the API keys.
+const KEY_TICKS: u64 = 30;
 /// Number of ticks between deletions of old incidents.
 const RETENTION_TICKS: u64 = 3600;
 /// How long a resolved incident is stored.
 const RETENTION: Ms = 400 * 24 * 60 * MINUTE;
-/// Maximum number of incidents that are deleted at once, which limits the damage of a wrong clock.
+/// Maximum number of incidents that are deleted at once.
 const MAX_DELETIONS: usize = 500;
 
 impl Incidents {
@@ -35,9 +37,10 @@ impl Incidents {
     pub(crate) async fn run(self: Arc<Self>) -> anyhow::Result<()> {
         let started_at = tokio::time::Instant::now().into_std();
         let (mut examine_at, mut contracts) = (0, Descriptions::default());
+        let mut keys = None;
         for tick in 0.. {
             match self
-                .tick(tick, started_at, &mut examine_at, &mut contracts)
+                .tick(tick, started_at, &mut examine_at, &mut contracts, &mut keys)
                 .await
             {
                 Ok(()) => {}
@@ -79,6 +82,7 @@ impl Incidents {
         started_at: Instant,
         examine_at: &mut u64,
         contracts: &mut Descriptions,
+        keys: &mut Option<Vec<DatedKey>>,
     ) -> Result<(), StoreError> {
         let is_scan = tick % SCAN_TICKS == SCAN_TICKS - 1;
         let scan = if is_scan {
@@ -90,6 +94,12 @@ impl Incidents {
             let scan = tokio::task::spawn_blocking(move || service.scan(known.as_ref()));
             let mut scan = scan.await.map_err(StoreError::permanent)?;
             self.skip_unreadable_monitors(&mut scan.findings).await?;
+            if keys.is_none() || tick % KEY_TICKS < SCAN_TICKS {
+                *keys = Some(self.sources.keys.dated().await?);
+            }
+            for key in keys.iter().flatten() {
+                scan.findings.add_key(key, self.now());
+            }
             if let Some(examined) = scan.examined {
                 self.describe_contracts(&mut scan.findings.inputs.contracts, contracts)
                     .await;
@@ -121,7 +131,8 @@ impl Incidents {
         // After a conflict, the next tick repeats the work.
         let _ = edit.commit(transaction).await?;
         if tick % RETENTION_TICKS == 60 {
-            self.delete_expired(self.now()).await?;
+            self.delete_expired(self.sources.rollups.reference_ms())
+                .await?;
         }
         Ok(())
     }

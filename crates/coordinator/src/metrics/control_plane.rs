@@ -34,6 +34,7 @@ pub(crate) struct ControlPlane {
     /// When the counters of these components were 0.
     pub(crate) started: Instant,
     pub(crate) access: Arc<Access>,
+    pub(crate) upkeep: Arc<crate::base::upkeep::Upkeep>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) peering: Arc<Peering>,
@@ -75,6 +76,8 @@ pub(super) struct ControlValues {
     /// Numbers of requests and connections that the API rejected, by reason.
     pub(super) api_rejections: Vec<(&'static str, u64)>,
     pub(super) refused_logins: u64,
+    pub(super) certificate_expires_at: Option<Ms>,
+    pub(super) backed_up_at: Option<Ms>,
     /// Whether the monitors directory is in sync, if one is configured.
     pub(super) directory_ok: Option<bool>,
     pub(super) notifications: notifications::Values,
@@ -118,6 +121,13 @@ impl ControlPlane {
             token_requests: self.credentials.token_request_counts(),
             api_rejections: self.access.shed_counts(),
             refused_logins: self.access.refused_logins(),
+            certificate_expires_at: self
+                .upkeep
+                .certificate
+                .lock()
+                .as_ref()
+                .map(|validity| validity.end),
+            backed_up_at: *self.upkeep.backed_up_at.lock(),
             directory_ok: self.directory.as_deref().map(MonitorDirectory::is_ok),
             notifications: notifications::Values::of(&self.notifier),
             incidents: incidents::Values::of(&self.incidents),
@@ -142,6 +152,27 @@ impl ControlPlane {
 }
 
 impl ControlValues {
+    fn upkeep(&self, out: &mut dyn Sink) -> Result {
+        for (time, name, help) in [
+            (
+                self.certificate_expires_at,
+                "parallax_coordinator_certificate_expiry_timestamp_seconds",
+                "When the certificate from --http-tls-cert expires.",
+            ),
+            (
+                self.backed_up_at,
+                "parallax_coordinator_last_backup_timestamp_seconds",
+                "When a backup was last sent completely. Absent before the first.",
+            ),
+        ] {
+            if let Some(time) = time {
+                out.family(Kind::Gauge, name, help)?;
+                out.count(&[], time / 1000)?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn encode(&self, out: &mut dyn Sink) -> Result {
         self.agents(out)?;
         self.faults(out)?;
@@ -156,6 +187,7 @@ impl ControlValues {
             self.deploys.encode(out)?;
             self.slos.encode(out)?;
         }
+        self.upkeep(out)?;
         if let Some(is_ok) = self.directory_ok {
             let name = "parallax_coordinator_monitors_dir_ok";
             let help = "1 while the monitors match the files in --monitors-dir, 0 otherwise.";

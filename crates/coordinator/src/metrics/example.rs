@@ -60,6 +60,8 @@ fn identity(agent: &str) -> Identity {
 pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
     let docs: model::MonitorId = DOCS.parse()?;
     let control = ControlValues {
+        certificate_expires_at: Some(1_800_000_000_000),
+        backed_up_at: Some(1_790_000_000_000),
         detail,
         notifications: super::notifications::Values::example(),
         deploys: super::deploys::Values::example(),

@@ -48,6 +48,7 @@ impl PushTargets {
         pushing: &Pushing,
         data_dir: Option<&Path>,
         http_listen: SocketAddr,
+        outbound: &dial::Dialer,
     ) -> anyhow::Result<Self> {
         let folder = data_dir.map(|data_dir| data_dir.join("push"));
         let folder = folder.filter(|_| !pushing.targets.is_empty());
@@ -67,7 +68,7 @@ impl PushTargets {
             let line = Line::open(name, settings.clone(), folder.as_deref(), pushing.limits);
             let line = line.map_err(|problem| anyhow::anyhow!("push.{name}.{problem}"))?;
             Ok(Target {
-                line: Arc::new(line),
+                line: Arc::new(line.with_proxy_of(outbound.clone())),
                 labels: labels.into_iter().collect(),
                 native_histograms,
             })

@@ -10,6 +10,9 @@ use verdict::{Panel, Witness};
 
 use crate::monitors::maintenance;
 
+/// A verdict's explanation has the same words, so that a reader of both can leave the warning out.
+pub(crate) const ONE_WITNESS: &str = "the monitor has only 1 independent witness. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path";
+
 /// Returns the errors in a monitor's maintenance windows and `twin` that basic field validation
 /// does not find. A twin is a second monitor that probes the same server from inside its network.
 pub(crate) fn problems(id: &MonitorId, spec: &MonitorSpec) -> Vec<FieldError> {
@@ -105,11 +108,7 @@ fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<String> {
         format!(" ({})", names.join(", "))
     };
     if !spec.policy.is_strict() {
-        return Some(format!(
-            "verdicts rest on weak evidence: this monitor has only 1 independent witness{names}, \
-             so a fault in that region or at that provider can look like an outage and page; an \
-             agent in a second region and at a second provider would tell the two apart"
-        ));
+        return Some(ONE_WITNESS.to_owned());
     }
     let alternative = if independent >= 2 {
         format!(", or set `quorum: {independent}`")
@@ -181,15 +180,7 @@ mod tests {
                  `strict` and `quorum` from its policy to alert on weak evidence"
             ]
         );
-        assert_eq!(
-            warnings("{}", &two[..2]),
-            [
-                "verdicts rest on weak evidence: this monitor has only 1 independent witness \
-                 (eu/beta), so a fault in that region or at that provider can look like an outage \
-                 and page; an agent in a second region and at a second provider would tell the \
-                 two apart"
-            ]
-        );
+        assert_eq!(warnings("{}", &two[..2]), [ONE_WITNESS]);
         assert_eq!(
             warnings(r#"{"rule":"k_of_n","quorum":4}"#, &two),
             [

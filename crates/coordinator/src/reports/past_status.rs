@@ -72,8 +72,11 @@ impl PastReader<'_> {
             }
         }
 
-        let (transitions, transitions_evicted) =
-            transitions::since(self.store, &monitor.id, wider.start).await?;
+        let gaps = self.pages.gaps();
+        let (mut transitions, transitions_evicted) =
+            transitions::since(self.store, &monitor.id, 0).await?;
+        gaps.steps.truncate(&mut transitions, at, self.now);
+
         let facts = PastFacts {
             monitor: monitor.id.to_string(),
             at,
@@ -83,7 +86,7 @@ impl PastReader<'_> {
             regions: totals.into_iter().filter_map(region).collect(),
             transitions,
             transitions_evicted,
-            gaps: self.pages.gaps(self.now),
+            gaps: gaps.all(self.now).collect(),
             incidents: self
                 .incidents
                 .routed(monitor.id.as_str(), &wider, self.allowed)

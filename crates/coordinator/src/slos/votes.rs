@@ -44,7 +44,8 @@ impl VoteHistory {
         }
         // A fault from before a restart ends without an entry in the log.
         let known = self.agents.keys();
-        let faulty = known.filter(|agent| !self.had_vote(agent, Ms::MAX));
+        let faulty =
+            known.filter(|agent| !self.had_vote(agent, Ms::MAX) || !self.had_vote(agent, now));
         for agent in faulty.cloned().collect::<Vec<_>>() {
             if self.record(&agent, status.fault(&agent).0, now) {
                 changed.insert(agent);
@@ -66,7 +67,11 @@ impl VoteHistory {
             None | Some(Fault::Minority) => true,
             Some(Fault::SelfTest | Fault::Lag | Fault::Quarantined) => false,
         };
-        if has_vote == self.had_vote(agent, Ms::MAX) {
+        // A change that a wrong clock dated in the future must not stand for this one.
+        if [at, Ms::MAX]
+            .into_iter()
+            .all(|time| has_vote == self.had_vote(agent, time))
+        {
             return false;
         }
         let changes = self.agents.entry(agent.to_owned()).or_default();
@@ -91,5 +96,15 @@ mod tests {
         history.record("eu", Some(Fault::Minority), 40);
         let votes = [15, 20, 35, 40].map(|at| history.had_vote("eu", at));
         assert_eq!(votes, [true, false, false, true]);
+    }
+
+    #[test]
+    fn a_vote_that_was_regained_in_the_future_is_regained_now() {
+        let mut history = VoteHistory::default();
+        history.record("eu", Some(Fault::Lag), 10);
+        history.record("eu", None, 9000);
+        history.record("eu", None, 20);
+
+        assert_eq!([15, 25].map(|at| history.had_vote("eu", at)), [false, true]);
     }
 }

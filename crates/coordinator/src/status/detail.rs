@@ -167,7 +167,9 @@ impl MonitorDetail {
         let (monitor, twin) = (request.monitor.as_str(), request.twin.as_ref());
         let mut view = states.snapshot(monitor, request.is_brief, now)?;
         let twin = twin.map(|twin| states.twin(twin, &view.verdict, now));
+        let since = states.wall_since(monitor, view.verdict.since);
         states.clock.export_verdict(&mut view.verdict);
+        view.verdict.since = since;
         let regions = view.regions.iter_mut().flat_map(|it| &mut it.since);
         let starts = view.findings.iter_mut().map(|finding| &mut finding.since);
         let starts = starts.chain(

@@ -8,12 +8,13 @@ use std::time::Duration;
 use model::MonitorId;
 use resource::ResourceSet;
 use serde::{Deserialize, Serialize};
-use status_page::internal::{Gaps, Log, Logs, Members, View};
+use status_page::internal::{ClockSteps, Log, Logs, Members, View};
 use store::{DynStore, FeedPosition, MAX_TRANSITIONS, Store as _, StoreError, Transaction};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use verdict::{Ms, Transition};
 
+use super::gaps::GapRecorder;
 use super::{Sources, Spec};
 use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
@@ -32,8 +33,6 @@ const BATCH_SIZE: usize = 32;
 const LOGS: Table<StoredLog> = Table::named("status-page-logs", OnCorrupt::Skip);
 /// The members by page name.
 const MEMBERS: Table<Members> = Table::named("status-page-members", OnCorrupt::Skip);
-const GAPS: Table<Gaps> = Table::named("status-page-gaps", OnCorrupt::Skip);
-const GAPS_ID: &str = "coordinator";
 
 /// The number and time of a transition. The time distinguishes a monitor that was created again.
 type Cursor = (u64, Ms);
@@ -49,7 +48,7 @@ struct StoredLog {
 /// transitions are deleted with it.
 #[derive(Debug)]
 pub(super) struct Recorder {
-    gaps: parking_lot::Mutex<Gaps>,
+    pub(super) gaps: GapRecorder,
     /// It is not locked during a call to the store.
     state: Mutex<State>,
     /// When the last update began. It is locked during an update.
@@ -84,9 +83,8 @@ impl Recorder {
             state.cursors.extend(cursor.map(|it| (name.clone(), it)));
             state.logs.insert(name, log);
         }
-        let gaps = GAPS.get(store, GAPS_ID).await?.unwrap_or_default();
         Ok(Self {
-            gaps: parking_lot::Mutex::new(gaps),
+            gaps: GapRecorder::load(store).await?,
             state: Mutex::new(state),
             updated_at: Mutex::default(),
         })
@@ -97,10 +95,7 @@ impl Recorder {
         // A slow store is no gap, so the ticks do not wait for it.
         let tick = async {
             loop {
-                let (status, now) = (&sources.status, now());
-                let age = |at| status.now().saturating_sub(at);
-                let last_result = status.last_evidence().map(|at| now.saturating_sub(age(at)));
-                self.gaps.lock().handle_tick(last_result, now);
+                self.gaps.tick(&sources.status);
                 tokio::time::sleep(TICK).await;
             }
         };
@@ -131,10 +126,6 @@ impl Recorder {
         }
     }
 
-    pub(super) fn gaps(&self) -> Gaps {
-        self.gaps.lock().clone()
-    }
-
     /// Returns the log of a monitor that is, or was, on a page.
     pub(super) async fn log(&self, monitor: &str) -> Option<Log> {
         self.state.lock().await.logs.get(monitor).cloned()
@@ -143,7 +134,7 @@ impl Recorder {
     /// Calls `read` with the present view of a page.
     pub(super) async fn view<T>(&self, page: &Spec, now: Ms, read: impl FnOnce(View) -> T) -> T {
         let state = self.state.lock().await;
-        let gaps = self.gaps.lock().clone();
+        let gaps = self.gaps.current();
         read(View {
             spec: &page.spec,
             members: state.pages.get(&page.name).unwrap_or(&Members::default()),
@@ -158,18 +149,21 @@ impl Recorder {
     pub(super) async fn update(&self, sources: &Sources) -> Result<(), StoreError> {
         let mut updated_at = self.updated_at.lock().await;
         let mut state = self.state.lock().await;
-        let is_edited = state.apply_specs(&sources.resources);
+        let is_edited = state.apply_specs(&sources.resources, sources.rollups.reference_ms());
         if !is_edited && updated_at.is_some_and(|at| at.elapsed() < TICK / 2) {
             return Ok(());
         }
         *updated_at = Some(Instant::now());
+        let (gaps, now) = self.gaps.tick(&sources.status);
+        state.apply_steps(&gaps.steps, now);
         let behind = state.apply_verdicts(sources);
         drop(state);
         for (name, read_at) in behind {
             let cursor = self.state.lock().await.cursors.get(&name).copied();
             let (new, is_continued) = read_after(&sources.store, &name, cursor).await?;
             let mut state = self.state.lock().await;
-            state.apply_transitions(&name, &new, is_continued);
+            let (gaps, now) = self.gaps.tick(&sources.status);
+            state.apply_transitions(&name, new, is_continued, &gaps.steps, now);
             state.apply_verdict(sources, &name);
             state.read_at.insert(name, read_at);
             drop(state);
@@ -180,10 +174,7 @@ impl Recorder {
 
     /// Stores the changes.
     async fn store(&self, store: &DynStore, with_gaps: bool) -> Result<(), StoreError> {
-        if with_gaps {
-            let transaction = GAPS.put(Transaction::new(), GAPS_ID, &self.gaps.lock())?;
-            let _ = store.commit(transaction).await?;
-        }
+        self.gaps.store(store, with_gaps).await?;
         loop {
             let (mut state, mut transaction) = (self.state.lock().await, Transaction::new());
             let pages = std::mem::take(&mut state.unstored_pages);
@@ -214,7 +205,7 @@ impl Recorder {
 
 impl State {
     /// Updates the members, and keeps a log for each. Returns `false` if no resource has changed.
-    fn apply_specs(&mut self, resources: &Resources) -> bool {
+    fn apply_specs(&mut self, resources: &Resources, trusted: Ms) -> bool {
         let unreadable = resources.unreadable(resource::Kind::StatusPage);
         let resources = resources.snapshot();
         if (self.resources.as_ref()).is_some_and(|known| Arc::ptr_eq(known, &resources)) {
@@ -227,7 +218,7 @@ impl State {
         self.unstored_pages.extend(deleted.map(|(name, _)| name));
         for (name, page) in specs {
             let members = self.pages.entry(name.clone()).or_default();
-            if members.handle_spec(&page.spec, now()) {
+            if members.handle_spec(&page.spec, now(), trusted) {
                 self.unstored_pages.insert(name.clone());
             }
         }
@@ -280,19 +271,36 @@ impl State {
         log.may_be_behind(verdict, since).then_some(since)
     }
 
-    fn apply_transitions(&mut self, name: &str, new: &[(u64, Transition)], is_continued: bool) {
+    fn apply_steps(&mut self, steps: &ClockSteps, now: Ms) {
+        for (name, log) in &mut self.logs {
+            if log.handle_transitions(&[], steps, now) {
+                self.unstored_logs.insert(name.clone());
+            }
+        }
+    }
+
+    fn apply_transitions(
+        &mut self,
+        name: &str,
+        new: Vec<(u64, Transition)>,
+        is_continued: bool,
+        steps: &ClockSteps,
+        now: Ms,
+    ) {
         let Some(log) = self.logs.get_mut(name) else {
             return;
         };
         if !is_continued {
             // The monitor was deleted and created again since the last update.
-            log.handle_deletion(new.first().map_or_else(now, |(_, first)| first.at));
+            log.handle_deletion(new.first().map_or(now, |(_, first)| first.at));
             self.cursors.remove(name);
         }
-        new.iter().for_each(|(_, it)| log.handle_transition(it));
-        let cursor = new.last().map(|(number, last)| (*number, last.at));
-        self.cursors.extend(cursor.map(|it| (name.to_owned(), it)));
-        if !is_continued || !new.is_empty() {
+
+        if let Some((number, last)) = new.last() {
+            self.cursors.insert(name.to_owned(), (*number, last.at));
+        }
+        let new = Vec::from_iter(new.into_iter().map(|(_, transition)| transition));
+        if log.handle_transitions(&new, steps, now) || !is_continued {
             self.unstored_logs.insert(name.to_owned());
         }
     }

@@ -30,15 +30,15 @@ impl StatusPages {
         }
         Ok(Timelines {
             pages: self,
-            gaps: self.recorder.gaps(),
+            gaps: self.gaps(),
             false_alarms,
             now: unix_ms(telemetry::clock::wall()),
         })
     }
 
     /// Returns the times in which the coordinator evaluated nothing.
-    pub(crate) fn gaps(&self, now: Ms) -> Vec<Range<Ms>> {
-        self.recorder.gaps().all(now).collect()
+    pub(crate) fn gaps(&self) -> Gaps {
+        self.recorder.gaps.current()
     }
 
     /// Returns the percentage of the elapsed part of a period in which a monitor's state is known.
@@ -81,12 +81,13 @@ impl Timelines<'_> {
 
     async fn replay(&self, monitor: &MonitorId, from: Ms) -> Result<(Log, Option<Ms>), StoreError> {
         let sources = &self.pages.sources;
-        let (transitions, is_evicted) = transitions::since(&sources.store, monitor, from).await?;
+        // After a step of the clock, an early time does not show that the older ones can be skipped.
+        let earliest = if self.gaps.steps.is_empty() { from } else { 0 };
+        let (transitions, is_evicted) =
+            transitions::since(&sources.store, monitor, earliest).await?;
 
         let mut log = Log::default();
-        for transition in &transitions {
-            log.handle_transition(transition);
-        }
+        log.handle_transitions(&transitions, &self.gaps.steps, self.now);
         if let Some(history) = sources.access.read().get(monitor.as_str()) {
             log.handle_access(history);
         }
@@ -100,6 +101,6 @@ impl Timelines<'_> {
         }
 
         let oldest = transitions.first().map(|transition| transition.at);
-        Ok((log, if is_evicted { oldest } else { None }))
+        Ok((log, oldest.filter(|at| is_evicted && *at > from)))
     }
 }

@@ -19,12 +19,21 @@ use crate::access::keys::Scope;
 use crate::identity::roster;
 use crate::state::AppState;
 
+/// How long the page lists a revoked agent. The API and the CLI always do.
+const REVOKED_SHOWN: jiff::SignedDuration = jiff::SignedDuration::from_hours(30 * 24);
+
 pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     page(visit).await
 }
 
 async fn page(visit: Visit) -> Page {
-    let detail: AgentListDetail = visit.api.get("/agents").await?;
+    let mut detail: AgentListDetail = visit.api.get("/agents").await?;
+    let hidden_before = detail.list.as_of.0 - REVOKED_SHOWN;
+    detail
+        .list
+        .agents
+        .retain(|agent| agent.revoked_at.is_none_or(|at| at.0 > hidden_before));
+
     let agents = &detail.list.agents;
     let peers: PeerMatrix = visit.api.get("/peers").await?;
     let mut dead: Option<DeliveryList> = None;

@@ -79,7 +79,7 @@ impl Engine {
         }
         let id = self.create(manual.kind, manual.severity, now);
         let summary = if manual.is_drill {
-            format!("This is a drill that {actor} started to test alerting. It needs no action")
+            format!("Started by {actor} to test alerting")
         } else {
             format!("Reported by {actor}")
         };

@@ -315,3 +315,23 @@ fn a_recovery_waits_while_its_monitor_is_not_evaluated() {
     world.commit();
     assert!(world.incident(1).is_resolved());
 }
+
+#[test]
+fn a_start_with_a_dead_battery_leaves_the_dates() {
+    for script in ["a outage!; 100", "a outage!; 100; a up; 60"] {
+        let mut world = World::run(script);
+        let before = world.incident(1);
+
+        for now in [START - 300 * 1440 * MINUTE, world.now()] {
+            world.engine.rewind(now);
+            world.commit();
+            world.restart();
+        }
+
+        let after = world.incident(1);
+        assert_eq!(
+            (after.since, after.resolved_at, after.timeline),
+            (before.since, before.resolved_at, before.timeline)
+        );
+    }
+}

@@ -114,6 +114,16 @@ impl Sequence {
                 fault.detail = format!("the server uses the legacy era: {}", fault.detail);
             }
         }
+        let result = reply
+            .response
+            .as_ref()
+            .and_then(|response| response.outcome.as_ref().ok());
+        if let Some(advice) =
+            result.and_then(|result| classify::upgrade_advice(&result["supportedVersions"]))
+        {
+            fault.detail = advice;
+        }
+
         let is_modern = matches!(
             found,
             EraEvidence::ModernRejected | EraEvidence::ModernUnsupported

@@ -26,7 +26,7 @@ crate::closed_words! {
         PacketLoss = "packet_loss",
         /// The server itself is slow.
         SlowServer = "slow_server",
-        /// The tool list differs from the pinned one.
+        /// The tool list differs from the contract.
         ToolChanges = "tool_changes",
         /// A widget is broken.
         Widgets = "widgets",

@@ -69,7 +69,7 @@ pub(super) const fn row(reason: Reason) -> Row {
         R::McpJsonInvalid => ("invalid JSON", PROXY),
         R::McpRpcInvalid => ("invalid JSON-RPC response", RELEASE),
         R::McpIdMismatch => ("response to another request", "Check for a cache in front of the server, then the server's last release."),
-        R::McpVersionUnsupported => ("no MCP version in common", RELEASE),
+        R::McpVersionUnsupported => ("no MCP version in common", "Check the server's last release. If it uses a newer MCP revision, upgrade Parallax and its agents."),
         R::McpHeaderMismatch => ("MCP header changed or removed", PROXY),
         R::McpCapabilityRequired => ("client capability required", RELEASE),
         R::McpSessionLost => ("session lost", SESSION),

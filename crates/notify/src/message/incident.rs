@@ -36,8 +36,7 @@ pub(super) fn message(
     let subject = display_title(incident, |it| context.display_names.get(it).cloned());
     let mut message = heading(change, incident, context, &subject, cause.as_deref(), now);
     if incident.drill {
-        let explanation = "This is a drill that tests alerting. Nothing is down.";
-        message.fact("Drill", explanation);
+        message.fact("Drill", &*format!("Nothing is down. {}", incident.summary));
     }
     message.fact("Status", status(change, incident, context, now).as_deref());
     if recovering_since(change, incident).is_some() {
@@ -46,9 +45,9 @@ pub(super) fn message(
     }
     message.fact("Snooze", snooze(change, incident, context));
     message.fact("Note", latest_note(incident).as_deref());
-    if is_current {
+    if is_current && !incident.drill {
         problem.describe(&mut message);
-    } else {
+    } else if !incident.drill {
         problem.recall(&mut message);
         message.fact("Remaining", remaining(incident).as_deref());
     }
@@ -279,11 +278,15 @@ fn status(change: Change, incident: &Incident, context: &Context, now: Time) -> 
             now,
         )),
         Change::Resolved => Some("the incident is still open".into()),
-        Change::Reminder | Change::Escalation => {
+        Change::Reminder | Change::Escalation if incident.acknowledged_by.is_none() => {
             let waited = elapsed(incident.raised_at, now);
             Some(format!("not acknowledged after {waited}"))
         }
-        Change::Opened | Change::Updated | Change::Acknowledged => {
+        Change::Opened
+        | Change::Updated
+        | Change::Acknowledged
+        | Change::Reminder
+        | Change::Escalation => {
             let actor = incident.acknowledged_by.as_ref()?;
             Some(by("acknowledged", actor, incident.acknowledged_at))
         }
@@ -358,8 +361,7 @@ fn affected(message: &mut Message, incident: &Incident, context: &Context) {
 
 fn deploy(incident: &Incident) -> String {
     let Some(deploy) = &incident.deploy else {
-        // `change` is empty if no deploy could have been related.
-        return match incident.change.as_str() {
+        return match incident.relevant_change() {
             "" => String::new(),
             _ => "no deploy in the preceding 30 minutes".to_owned(),
         };

@@ -166,7 +166,9 @@ impl Outbox {
             return;
         };
         let (mut tracked, incident) = (before.clone(), Arc::clone(&live.incident));
-        let can_escalate = incident.state == IncidentState::Open && !incident.muted;
+        let hold = self.timing.hold(tracked.raised_at, now);
+        let can_escalate =
+            incident.state == IncidentState::Open && !incident.muted && hold.is_none();
         let waited = can_escalate.then(|| now.saturating_sub(tracked.raised_at));
         let routed = route_incident(&self.resources, &incident, waited, |channel| {
             tracked
@@ -176,7 +178,8 @@ impl Outbox {
         });
         let mut timer = routed
             .next_escalation
-            .map(|after| tracked.raised_at + after);
+            .map(|after| tracked.raised_at + after)
+            .or(hold);
         let is_announced = !tracked.threads.is_empty();
         let audiences = routed.audiences.iter();
         for (channel, audience) in audiences.filter(|_| tracked.closed_at.is_none()) {
@@ -232,7 +235,7 @@ impl Outbox {
             let shown = with_guests.as_ref().unwrap_or(incident);
             let confined = self.without_foreign_entries(shown, audience.as_ref(), thread);
             let shown = confined.as_ref().unwrap_or(shown);
-            let view = self.view(channel, shown, audience, tracked.raised_at);
+            let view = self.view(channel, shown, audience, tracked.raised_at, now);
             let is_hosted = self.is_hosted(channel, thread, &view);
             thread.is_settled |= tracked.closed_at.is_some() || is_hosted;
             if is_hosted {
@@ -248,31 +251,6 @@ impl Outbox {
         }
         self.live.get_mut(&id)?.whole = whole;
         timer
-    }
-
-    /// Returns what a queue sees of an incident. `audience` is `None` if no route selects it.
-    fn view<'a>(
-        &self,
-        key: &str,
-        incident: &'a Incident,
-        audience: Option<Audience>,
-        raised_at: Ms,
-    ) -> View<'a> {
-        let queue = self.queues.get(key);
-        let mut view = View::new(incident, &audience.clone().unwrap_or_default(), raised_at);
-        view.repeat
-            .take_if(|_| queue.is_none_or(|it| !it.capabilities.gets_reminders));
-        view.has_ended_login = self
-            .live
-            .get(&incident.id)
-            .is_some_and(|live| live.context.ended_login(incident).is_some());
-        let retirement = queue
-            .and_then(|it| it.health.retired)
-            .map(|(_, reason)| reason);
-        view.exclusion = audience
-            .is_none()
-            .then(|| retirement.unwrap_or(Ending::NotRouted));
-        view
     }
 
     /// Queues the messages that are due in one thread. Returns when the next one is due.

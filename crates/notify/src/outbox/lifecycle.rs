@@ -234,7 +234,8 @@ impl Outbox {
         let mut excess = self.records.len().saturating_sub(MAX_RECORDS);
         let mut old = Vec::new();
         for (sequence, record) in &self.records {
-            let is_old = unix_ms(record.delivery.created_at) + RETENTION <= now;
+            let is_old = unix_ms(record.delivery.created_at) + RETENTION
+                <= self.timing.trusted.unwrap_or(now);
             if !is_old && excess == 0 {
                 break;
             }

@@ -21,6 +21,8 @@ pub(super) struct Audience {
     pub(super) members: BTreeSet<usize>,
     /// The shortest time between reminders among the routes.
     pub(super) repeat: Option<Ms>,
+    /// The names of the routes that notify the channel at once.
+    pub(super) routes: Vec<String>,
     /// Whether an escalation includes the channel.
     pub(super) is_escalated: bool,
 }
@@ -184,12 +186,15 @@ pub(super) fn route_incident(
     was_escalated: impl Fn(&str) -> bool,
 ) -> Routed {
     let mut routed = Routed::default();
-    for (_, route) in incident_routes(resources) {
+    for (name, route) in incident_routes(resources) {
         let Some(members) = matching_members(&route.matcher, incident) else {
             continue;
         };
         for channel in &route.channels {
-            routed.add(channel, &members, route.repeat);
+            routed
+                .add(channel, &members, route.repeat)
+                .routes
+                .extend(name.map(str::to_owned));
         }
         let Some(escalate) = &route.escalate else {
             continue;

@@ -233,6 +233,10 @@ impl World {
     /// Discards everything that was not saved, and loads the rest.
     fn restart(&mut self) {
         self.outbox = Outbox::new(Arc::new(self.resources.clone()), None);
+        self.load();
+    }
+
+    fn load(&mut self) {
         for ((table, key), value) in &self.disk {
             self.outbox.restore(*table, key, value, self.now).unwrap();
         }

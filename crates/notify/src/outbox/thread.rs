@@ -180,10 +180,11 @@ impl Thread {
         }
         let note_at = (view.noted_at() > self.noted_at).then_some(self.sent_at + UPDATE_INTERVAL);
         let update_at = earliest(note_at, self.news_at(view, is_failing, now));
-        let repeat = view
-            .repeat
-            .filter(|_| !view.is_acknowledged() && is_failing);
-        let reminder_at = repeat.map(|repeat| self.alerted_at + repeat);
+        let reminder_at = if is_failing {
+            view.reminder_at(self.alerted_at, self.sent_at)
+        } else {
+            None
+        };
         match earliest(update_at, reminder_at) {
             at if at == update_at => (Next::Send(Change::Updated), at),
             at => (Next::Send(Change::Reminder), at),

@@ -10,8 +10,8 @@ use model::verdict::Verdict;
 use resource::IncidentSeverity;
 use serde_json::json;
 
-use super::routing::{Audience, severity};
-use super::{MINUTE, Ms, unix_ms};
+use super::routing::{Audience, earliest, severity};
+use super::{DAY, MINUTE, Ms, Outbox, unix_ms};
 use crate::Change;
 use crate::ending::{Ending, is_ongoing, over_since};
 
@@ -30,6 +30,10 @@ pub(super) struct View<'a> {
     /// When the incident last needed new attention.
     raised_at: Ms,
     pub(super) repeat: Option<Ms>,
+    /// Whether an acknowledged incident has reminders too.
+    is_weekly: bool,
+    /// When the certificate or credential expires that the incident is about.
+    expires_at: Option<Time>,
     pub(super) is_escalated: bool,
     /// An ended login is sent at once, because a delayed warning could follow the next login.
     pub(super) has_ended_login: bool,
@@ -37,7 +41,67 @@ pub(super) struct View<'a> {
     pub(super) exclusion: Option<Ending>,
 }
 
+impl Outbox {
+    /// Returns what a queue sees of an incident. `audience` is `None` if no route selects it.
+    pub(super) fn view<'a>(
+        &self,
+        key: &str,
+        incident: &'a Incident,
+        audience: Option<Audience>,
+        raised_at: Ms,
+        now: Ms,
+    ) -> View<'a> {
+        let queue = self.queues.get(key);
+        let context = self.live.get(&incident.id).map(|live| &live.context);
+        let is_routed = audience.is_some();
+        let audience = audience.unwrap_or_default();
+        let mut view = View::new(incident, &audience, raised_at);
+        view.has_ended_login =
+            context.is_some_and(|context| context.ended_login(incident).is_some());
+
+        if queue.is_some_and(|queue| queue.capabilities.gets_reminders)
+            && self.timing.hold(raised_at, now).is_none()
+        {
+            view.is_weekly = audience
+                .routes
+                .iter()
+                .any(|route| self.timing.weekly_routes.contains(route));
+            let ongoing = view.members.iter().filter(|member| is_ongoing(member));
+            view.expires_at = ongoing
+                .filter_map(|member| context?.facts.get(&member.monitor)?.expires_at)
+                .min();
+        } else {
+            view.repeat = None;
+        }
+
+        if !is_routed {
+            view.exclusion = Some(
+                queue
+                    .and_then(|queue| queue.health.retired)
+                    .map_or(Ending::NotRouted, |(_, reason)| reason),
+            );
+        }
+        view
+    }
+}
+
 impl<'a> View<'a> {
+    /// Returns when the next reminder is due, after the latest alert and the latest message of any kind.
+    pub(super) fn reminder_at(&self, alerted_at: Ms, sent_at: Ms) -> Option<Ms> {
+        if !self.is_acknowledged() {
+            return self.repeat.map(|repeat| alerted_at + repeat);
+        }
+
+        let last_day = self
+            .repeat
+            .and(self.expires_at)
+            .map(|at| unix_ms(at).saturating_sub(DAY));
+        earliest(
+            last_day.filter(|at| sent_at < *at),
+            self.is_weekly.then_some(sent_at + 7 * DAY),
+        )
+    }
+
     pub(super) fn new(incident: &'a Incident, audience: &Audience, raised_at: Ms) -> Self {
         let members = audience.members.iter();
         Self {
@@ -47,6 +111,8 @@ impl<'a> View<'a> {
             repeat: audience.repeat,
             is_escalated: audience.is_escalated,
             has_ended_login: false,
+            is_weekly: false,
+            expires_at: None,
             exclusion: None,
         }
     }

@@ -14,6 +14,13 @@ use crate::wording::ShownError;
 
 const MAX_ERRORS: usize = 3;
 
+/// Splits an explanation after its third sentence, so that the evidence does not bury the answer.
+pub(super) fn split_answer(why: &str) -> (&str, &str) {
+    why.match_indices(". ")
+        .nth(2)
+        .map_or((why, ""), |(end, _)| (&why[..end], &why[end + 2..]))
+}
+
 impl MonitorView<'_> {
     /// Returns the problems that agents see now, each with its regions. The worst and most
     /// widespread come first.

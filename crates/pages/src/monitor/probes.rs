@@ -1,4 +1,4 @@
-//! Single probes: the strip of recent checks by region, and the list.
+//! Single probes: the strip of recent probes by region, and the list.
 
 use std::collections::BTreeMap;
 

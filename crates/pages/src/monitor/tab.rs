@@ -5,7 +5,7 @@ use super::MonitorView;
 /// A part of a monitor's page that has its own URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
-    /// The regions, the recent checks and the network paths.
+    /// The regions, the recent probes and the network paths.
     Summary,
     /// The charts.
     Latency,

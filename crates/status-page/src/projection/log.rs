@@ -1,5 +1,7 @@
 //! What the users of one monitor's target experienced, over time.
 
+mod steps;
+
 use std::ops::Range;
 
 pub(super) use assessment::internal::Service;
@@ -78,6 +80,17 @@ pub struct Log {
     late: Vec<(Ms, Range<Ms>)>,
     #[serde(default)]
     access: AccessHistory,
+    /// The run of the clock that the log has reached, and when it began.
+    #[serde(default)]
+    run: usize,
+    #[serde(default)]
+    run_start: Ms,
+    /// The entries that lie in the future since the clock was set back, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    ahead: Vec<Entry>,
+    /// Until when those entries apply.
+    #[serde(default)]
+    ahead_until: Ms,
     /// A verdict whose transition has not been stored yet.
     #[serde(skip)]
     unstored: Option<Entry>,
@@ -186,7 +199,7 @@ impl Log {
     fn next(&self, at: Ms, evidence_ended: Ms, service: Service) -> Option<Entry> {
         let last = self.entries.last();
         // A clock that was set back must not reorder the entries.
-        let earliest = last.map_or(0, |last| last.at);
+        let earliest = last.map_or(0, |last| last.at).max(self.run_start);
         // Time is taken back from success, and a failure also takes it from missing data.
         let was_serving = last.is_some_and(|last| last.service.is_serving());
         let was_unseen = last.is_some_and(|last| last.service == Service::Unseen);
@@ -194,7 +207,8 @@ impl Log {
             was_serving && !service.is_serving() || was_unseen && service.is_failing();
         let from = if is_backdated { evidence_ended } else { at }.max(earliest);
         let entry = Entry {
-            began: Some(evidence_ended).filter(|it| *it < from && service.is_failing()),
+            began: Some(evidence_ended.max(self.run_start))
+                .filter(|it| *it < from && service.is_failing()),
             ..Entry::new(at.max(earliest), from, service)
         };
         (last.map_or(Service::Unmonitored, |last| last.service) != service).then_some(entry)

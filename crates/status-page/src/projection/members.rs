@@ -17,12 +17,13 @@ const RETENTION: Ms = 366 * DAY;
 pub struct Members(BTreeMap<String, BTreeMap<String, Option<Ms>>>);
 
 impl Members {
-    /// Applies the page's present spec. Returns `true` if the stored form has changed.
-    pub fn handle_spec(&mut self, spec: &StatusPageSpec, now: Ms) -> bool {
+    /// Applies the page's present spec. Returns `true` if the stored form has changed. Former
+    /// members expire by `trusted`, which does not follow a jump of the clock.
+    pub fn handle_spec(&mut self, spec: &StatusPageSpec, now: Ms, trusted: Ms) -> bool {
         let components = spec.components.iter().map(|component| {
             let known = self.of(&component.name);
             let known = known.map(|(name, left_at)| (name.to_owned(), left_at.unwrap_or(now)));
-            let former = known.filter(|(_, left_at)| now < left_at + RETENTION);
+            let former = known.filter(|(_, left_at)| trusted < left_at + RETENTION);
             let mut monitors: BTreeMap<_, _> = former.map(|(name, at)| (name, Some(at))).collect();
             monitors.extend(component.monitors.iter().map(|id| (id.to_string(), None)));
             (component.name.clone(), monitors)

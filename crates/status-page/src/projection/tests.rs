@@ -1,5 +1,7 @@
 //! Drives the core with the real incident engine.
 
+mod clock;
+
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity};
 use incident::internal::{Author, Engine};
@@ -104,7 +106,7 @@ impl World {
     }
 
     fn wait(&mut self, minutes: Ms) -> &mut Self {
-        self.members.handle_spec(&self.spec, self.now);
+        self.members.handle_spec(&self.spec, self.now, self.now);
         for _ in 0..minutes * 12 {
             self.now += 5000;
             self.gaps.handle_tick(Some(self.now), self.now);

@@ -18,13 +18,15 @@ use crate::keys;
 /// - The marker of a file-managed monitor is written with the monitor, so it is never lost alone.
 /// - A tool list can be fetched again, and a trace only supplements a verdict.
 /// - The audit log is as durable as evidence. Otherwise each API change would sync twice.
-const fn is_always_synced(collection: Collection) -> bool {
-    !matches!(
-        collection,
-        Collection::Builtin(
+/// - A collection whose name ends in `-unsynced` is rewritten every few seconds.
+fn is_always_synced(collection: Collection) -> bool {
+    match collection {
+        Collection::Builtin(kind) => !matches!(
+            kind,
             Kind::Assignment | Kind::Managed | Kind::Surface | Kind::Trace | Kind::Audit
-        )
-    )
+        ),
+        Collection::Named(name) => !name.as_str().ends_with("-unsynced"),
+    }
 }
 
 impl RocksStore {

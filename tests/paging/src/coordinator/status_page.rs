@@ -43,7 +43,7 @@ impl StatusPage {
         let mut spec = StatusPageSpec::new("Status", components.collect());
         spec.days = 1;
         let mut members = Members::default();
-        members.handle_spec(&spec, now);
+        members.handle_spec(&spec, now, now);
         let mut gaps = Gaps::default();
         gaps.handle_tick(None, now);
         Self {

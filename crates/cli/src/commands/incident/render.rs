@@ -109,7 +109,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
     let facts = [
         ("Snooze", snooze(incident).unwrap_or_default()),
         ("Evidence", prose(&incident.summary)),
-        ("Change", prose(&incident.change)),
+        ("Change", prose(incident.relevant_change())),
         ("GitOps", gitops(detail)),
         ("Notified", notified(incident)),
         ("Regions", join(&incident.regions, ", ")),

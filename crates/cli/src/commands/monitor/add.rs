@@ -117,7 +117,7 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
         if_generation: Some(0),
     };
     let mut sender = Sender::new(&args.api, ApplyRequest::default());
-    let applied = sender.send_one(change).await?;
+    let mut applied = sender.send_one(change).await?;
 
     if let Some(tokens) = &tokens {
         args.login
@@ -125,6 +125,11 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
             .report_saved(tokens, &format!("with monitor {id}"));
     }
     if !args.output.is_json() {
+        // This warning follows with the verdict, unless that already gives it.
+        applied
+            .monitor
+            .warnings
+            .retain(|warning| warning.pointer != "/policy/quorum");
         report::print(&applied.monitor, is_paused)?;
     }
     print_verdict(&args, &applied, trial, advice).await

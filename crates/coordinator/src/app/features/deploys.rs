@@ -22,7 +22,11 @@ pub(super) async fn build(
                 .prometheus_access
                 .clone()
                 .with_token(token_file);
-            Some(Prometheus::new(url, access, parts.config.dialer()?))
+            Some(Prometheus::new(
+                url,
+                access,
+                parts.config.outbound_dialer()?,
+            ))
         }
         None => None,
     };

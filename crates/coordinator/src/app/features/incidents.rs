@@ -22,7 +22,7 @@ pub(super) async fn build(
 ) -> anyhow::Result<Arc<Incidents>> {
     let incidents = Incidents::load(Sources {
         store: parts.store.clone(),
-        audit: parts.audit.clone(),
+        audit: parts.clients.audit.clone(),
         file_edits: parts.monitors.registry.file_edits.clone(),
         access: parts.access.clone(),
         status: parts.monitors.status.clone(),
@@ -36,6 +36,9 @@ pub(super) async fn build(
         deploys: deploys.clone(),
         slos: slos.clone(),
         groups_storms: parts.config.groups_storms,
+        rollups: parts.evidence.rollups.clone(),
+        keys: parts.clients.keys.clone(),
+        upkeep: parts.config.upkeep.clone(),
         acme: parts.config.acme.as_ref().map(|it| it.health.clone()),
         data_dir: match &parts.config.storage {
             Storage::Embedded { folder, .. } if !parts.is_replica => Some(folder.clone()),

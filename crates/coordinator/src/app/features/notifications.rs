@@ -13,9 +13,16 @@ use crate::state::AppState;
 
 pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Arc<Notifier>> {
     let proxy = parts.config.notification_proxy.clone();
-    let sender = Sender::new(parts.config.dialer()?).with_proxy(proxy);
+    let sender = Sender::new(parts.config.outbound_dialer()?).with_proxy(proxy);
     let base = link_base(parts.config);
-    let notifier = Notifier::load(parts.store, parts.resources, sender, base.as_deref()).await;
+    let notifier = Notifier::load(
+        parts.store,
+        parts.resources,
+        parts.evidence.rollups.clone(),
+        sender,
+        base.as_deref(),
+    )
+    .await;
     Ok(Arc::new(notifier.context("loading the outbox")?))
 }
 

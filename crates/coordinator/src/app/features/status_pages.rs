@@ -23,6 +23,7 @@ pub(super) async fn build(
         maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
         assignments: Arc::clone(&parts.scheduling.assignments),
         incidents: Arc::clone(incidents),
+        rollups: Arc::clone(&parts.evidence.rollups),
     };
     let addresses = Addresses {
         public_url: parts.config.public_url.clone(),

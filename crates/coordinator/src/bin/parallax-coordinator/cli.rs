@@ -8,7 +8,9 @@ use parallax_coordinator::{Config, Heartbeat, MetricsDetail, Pushing, Retention}
 use telemetry::logs::Format;
 
 use crate::local_agent::LocalAgentArgs;
-use crate::{AuditOutputArg, DurabilityArg, cluster, flags, notification_proxy, prometheus};
+use crate::{
+    AuditOutputArg, DurabilityArg, cluster, flags, notification_proxy, outbound_proxy, prometheus,
+};
 
 /// Assign monitors to the agents of a Parallax mesh, evaluate their results and serve the API
 ///
@@ -237,6 +239,8 @@ pub(super) struct Cli {
     pub(super) extra_roots: Vec<String>,
     #[command(flatten)]
     pub(super) proxy: notification_proxy::ProxyArgs,
+    #[command(flatten)]
+    pub(super) outbound: outbound_proxy::OutboundArgs,
     /// URL to request periodically while the coordinator is healthy, so that an external service
     /// can alert when the requests stop
     #[arg(

@@ -19,6 +19,7 @@ const LOST_CHANGES: &str = "\
     - Agents revoked since then are enrolled again. Revoke them again.\n\
     - API keys revoked or rotated since then are valid again. Check `parallax key list` and \
     revoke them again.\n\
+    - If admin.key is missing, the next start writes a new one, and the former admin key stops working.\n\
     - Existing enrolment tokens are no longer valid.\n\
     - Pending invitations are void, and all web sessions have ended. Invite those people \
     again, including anyone who joined since then.\n\

@@ -47,9 +47,13 @@ pub(super) struct LocalAgentArgs {
 }
 
 impl LocalAgentArgs {
-    pub(super) fn probe_proxy(&self) -> Result<Option<ProbeProxy>, String> {
+    pub(super) fn probe_proxy(
+        &self,
+        default: Option<ProbeProxy>,
+    ) -> Result<Option<ProbeProxy>, String> {
         let file = self.probe_proxy_file.as_deref().map(Path::new);
-        ProbeProxy::from_settings(self.probe_proxy.as_deref(), file)
+        let url = self.probe_proxy.as_deref().map(str::trim);
+        Ok(ProbeProxy::from_settings(url, file)?.or(default.filter(|_| url != Some("none"))))
     }
 
     /// Validates the settings. Returns `None` without `--local-agent`.

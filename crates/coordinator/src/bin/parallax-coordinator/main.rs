@@ -12,6 +12,7 @@ mod import;
 mod local_agent;
 mod notification_proxy;
 mod offline;
+mod outbound_proxy;
 mod prometheus;
 mod rotate_key;
 mod storage;
@@ -92,6 +93,9 @@ fn main() -> ExitCode {
     }
 }
 
+/// The program embeds the manual, so that an edit of a page does not compile the library again.
+static MANUAL: include_dir::Dir<'_> = include_dir::include_dir!("$CARGO_MANIFEST_DIR/../../docs");
+
 /// Builds and validates the coordinator. Settings that [`Config`] lacks are applied here.
 fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     let (cli, mut config) = (&settings.cli, config(settings)?);
@@ -100,6 +104,7 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     let (cluster, local_agent) = (cli.cluster.check(&config)?, cli.local.check(&config)?);
     let mut coordinator = Coordinator::new(config)
         .with_described_settings(settings.effective.iter().map(describe).collect())
+        .with_manual(|path| MANUAL.get_file(path).map(include_dir::File::contents))
         .with_storm_grouping(!cli.no_storm_grouping)
         .with_pages_on_http_listen(cli.urls.pages_on_http_listen);
     if let Some(acme) = acme {
@@ -111,7 +116,10 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     if let Some(agent) = local_agent {
         coordinator = coordinator.with_local_agent(agent);
     }
-    coordinator = coordinator.with_probe_proxy(cli.local.probe_proxy()?);
+    let outbound = cli.outbound.check()?;
+    coordinator = coordinator
+        .with_probe_proxy(cli.local.probe_proxy(outbound.clone())?)
+        .with_outbound_proxy(outbound);
     coordinator = coordinator.with_prometheus_access(cli.prometheus.parse()?);
     if let Some(proxy) = cli.proxy.check()? {
         coordinator = coordinator.with_notification_proxy(proxy);

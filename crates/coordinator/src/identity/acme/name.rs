@@ -94,7 +94,9 @@ impl NameRenewer {
             Err(Error::Unsupported(_)) => None,
             Err(error) => {
                 tracing::warn!(domain = %self.domain, error = line(&error.into()), "acme-domain: cannot read the CA's renewal information; the time of renewal is unchanged");
-                None
+                return self
+                    .schedule
+                    .record_failed_check(wall().as_second(), transport.retry_after());
             }
         };
         self.schedule

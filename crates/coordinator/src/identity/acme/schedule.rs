@@ -30,6 +30,8 @@ pub(super) struct Schedule {
     earliest: i64,
     /// When to request the renewal information again.
     check_at: i64,
+    /// Number of early repeats of that request since the last long wait.
+    check_retries: u32,
     /// Number of consecutive attempts that failed.
     failures: u32,
     /// The end of the delay after the last failure.
@@ -84,6 +86,7 @@ impl Schedule {
         suggestion: Option<Suggestion>,
         retry_after: Option<i64>,
     ) {
+        self.check_retries = 0;
         let delay = retry_after.unwrap_or(6 * HOUR);
         let Some(Suggestion { window, seed }) = suggestion.filter(|it| !it.window.is_empty())
         else {
@@ -93,6 +96,15 @@ impl Schedule {
         let offset = seed % window.end.abs_diff(window.start);
         self.suggested_at = Some(window.start + offset.cast_signed());
         self.check_at = now + delay.clamp(60, 12 * HOUR);
+    }
+
+    /// Records a request for renewal information that failed. It is repeated after 1, 4 and 16 minutes.
+    pub(super) fn record_failed_check(&mut self, now: i64, retry_after: Option<i64>) {
+        if self.check_retries == 3 {
+            return self.record_check(now, None, retry_after);
+        }
+        self.check_at = now + (60 * 4_i64.pow(self.check_retries)).max(retry_after.unwrap_or(0));
+        self.check_retries += 1;
     }
 
     /// Returns how long a renewal may fail without a warning. It is shorter for short-lived certificates.
@@ -292,6 +304,15 @@ mod tests {
             let window = start + 60..start + 120;
             schedule.record_check(start, Some(Suggestion { window, seed: 0 }), None);
             assert_eq!(schedule.due_at(), expected);
+        }
+    }
+
+    #[test]
+    fn a_failed_check_is_repeated_three_times() {
+        let mut schedule = lasting(90);
+        for delay in [60, 240, 960, 6 * HOUR, 60] {
+            schedule.record_failed_check(DAY, None);
+            assert!(!schedule.is_check_due(DAY + delay - 1) && schedule.is_check_due(DAY + delay));
         }
     }
 }

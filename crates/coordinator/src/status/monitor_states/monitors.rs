@@ -53,6 +53,11 @@ pub(super) struct MonitorEntry {
     pub(super) slow_generation: Option<u64>,
     /// The summary that the table has.
     pub(super) published: Option<Summary>,
+    /// The wall clock's time for the start of the published verdict. A later jump forward, as after
+    /// a sleep, does not move it.
+    pub(super) since_wall: Ms,
+    /// The start of the verdict that was restored from the store.
+    pub(super) restored_since: Ms,
 }
 
 impl MonitorEntry {
@@ -80,6 +85,8 @@ impl MonitorEntry {
             results: ResultHistory::default(),
             slow_generation: None,
             published: None,
+            since_wall: Ms::MAX,
+            restored_since: 0,
         }
     }
 
@@ -125,6 +132,37 @@ impl MonitorEntry {
         !is_expected
             && agents.peek().is_some()
             && agents.all(|agent| witnesses.iter().any(|witness| witness.agent == agent))
+    }
+
+    /// Returns the latest possible start of the published verdict. A time before the restored
+    /// verdict comes from a clock that was behind, and follows its correction.
+    pub(super) const fn latest_since(&self) -> Ms {
+        if self.since_wall < self.restored_since {
+            Ms::MAX
+        } else {
+            self.since_wall
+        }
+    }
+
+    /// Deletes the region of a revoked agent, unless the monitor names it or has another agent there.
+    pub(super) fn remove_region_of(&mut self, agent: &str) {
+        let witnesses = self.evaluator.panel().witnesses();
+        let emptied = self.regions.keys().filter(|name| {
+            self.regions
+                .get(*name)
+                .is_some_and(|region| region.agents().any(|known| known == agent))
+                && !self
+                    .allowed_regions
+                    .named()
+                    .iter()
+                    .any(|named| **named == ***name)
+                && !witnesses
+                    .iter()
+                    .any(|witness| *witness.region == ***name && witness.agent != agent)
+        });
+
+        let emptied = Vec::from_iter(emptied.cloned());
+        self.regions.retain(|name| !emptied.contains(name));
     }
 
     /// Deletes the latest probes, and the regions that those probes show to be vacated.
@@ -178,6 +216,10 @@ impl Monitors {
 
     pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut MonitorEntry> {
         self.entries.get_mut(name).map(|entry| &mut **entry)
+    }
+
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut MonitorEntry> {
+        self.entries.values_mut().map(|entry| &mut **entry)
     }
 
     pub(super) fn insert(&mut self, entry: MonitorEntry) {

@@ -73,16 +73,34 @@ impl State {
                 summary.certificate_lifetime = region.certificate_lifetime();
             }
         }
-        if entry.published.as_ref() != Some(&summary) {
-            let before = entry.published.replace(summary.clone());
-            if before.is_some_and(|it| it.network != summary.network) {
-                self.outdated_checkpoints.insert(entry.shard);
-            }
-            if let Some(clock) = self.clock {
-                summary.convert_times(|at| clock.wall(at));
-            }
-            self.summaries.update(monitor, summary);
+        self.replace_summary(monitor, summary);
+    }
+
+    fn replace_summary(&mut self, monitor: &str, mut summary: Summary) {
+        let Some(entry) = self
+            .monitors
+            .get_mut(monitor)
+            .filter(|entry| entry.published.as_ref() != Some(&summary))
+        else {
+            return;
+        };
+
+        let before = entry.published.replace(summary.clone());
+        let is_continued = before
+            .as_ref()
+            .is_some_and(|before| before.since == summary.since);
+        if before.is_some_and(|before| before.network != summary.network) {
+            self.outdated_checkpoints.insert(entry.shard);
         }
+
+        if let Some(clock) = self.clock {
+            summary.convert_times(|at| clock.wall(at));
+        }
+        if !is_continued {
+            entry.since_wall = summary.since;
+        }
+        summary.since = summary.since.min(entry.latest_since());
+        self.summaries.update(monitor, summary);
     }
 }
 
@@ -99,6 +117,20 @@ fn network_state(entry: &MonitorEntry, tools: Option<&ToolBaselines>) -> Option<
 }
 
 impl MonitorStates {
+    /// Returns the wall clock's time for the start of a monitor's verdict.
+    pub(in crate::status) fn wall_since(&self, monitor: &str, since: verdict::Ms) -> verdict::Ms {
+        let state = self.lock();
+        let entry = state.monitors.get(monitor).filter(|entry| {
+            entry
+                .published
+                .as_ref()
+                .is_some_and(|summary| summary.since == since)
+        });
+        self.clock
+            .wall(since)
+            .min(entry.map_or(u64::MAX, MonitorEntry::latest_since))
+    }
+
     /// Returns the summaries of the monitors that this process evaluates.
     pub(crate) const fn summaries(&self) -> &Arc<Summaries> {
         &self.summaries

@@ -128,6 +128,7 @@ impl MonitorStates {
         let mut state = self.lock();
         if let Some(entry) = state.monitors.get_mut(monitor) {
             entry.is_replaying = false;
+            entry.restored_since = past.first().map_or(0, |latest| latest.since);
             let past = self.clock.import_transitions(past, at);
             entry.evaluator.end_replay(&past, at);
             // The coordinator may have stopped before it stored the pause or the resumption.

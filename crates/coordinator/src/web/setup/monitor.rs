@@ -347,8 +347,9 @@ pub(super) async fn apply(
         .ok_or_else(|| Failure::internal("the batch has no result"))?;
     // The monitor's page has those about the size of the fleet, which this form cannot change.
     let warnings = applied.warnings.iter().map(|it| it.detail.clone());
-    form.content
-        .warnings
-        .extend(warnings.filter(|it| !it.starts_with("verdicts rest on weak")));
+    form.content.warnings.extend(warnings.filter(|warning| {
+        **warning != *crate::monitors::warnings::ONE_WITNESS
+            && !warning.starts_with("verdicts rest on weak")
+    }));
     Ok(applied)
 }

@@ -46,7 +46,7 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
     run(form, &name, &stored).await
 }
 
-fn values(spec: &RouteSpec, _: &Options) -> Fields {
+fn values(spec: &RouteSpec, stored: &Options) -> Fields {
     let (matcher, escalate) = (&spec.matcher, spec.escalate.as_ref());
     let mut values = Fields::of([
         ("channels", joined(&spec.channels)),
@@ -60,6 +60,9 @@ fn values(spec: &RouteSpec, _: &Options) -> Fields {
             joined(escalate.iter().flat_map(|it| &it.channels)),
         ),
     ]);
+    if stored.weekly_reminder {
+        values.add("weekly_reminder", "true");
+    }
     for kind in &matcher.kinds {
         values.add("kinds", kind.as_str());
     }
@@ -135,6 +138,14 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
             "",
         ),
     ]);
+    declare_reminders(form, channels);
+    for name in ["min_severity", "monitors", "labels", "kinds"] {
+        form.blame(&format!("/match/{name}"), name);
+    }
+    form.content.buttons = vec![("save", "Save route")];
+}
+
+fn declare_reminders(form: &mut Form<'_>, channels: &[String]) {
     form.section(
         "Reminders and escalation",
         "For incidents that nobody acknowledges.",
@@ -147,10 +158,14 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
         text("escalate/after", "Escalate after", "Such as 15m.").with_default("No escalation"),
         field("escalate/channels", "Escalate to", escalation, ""),
     ]);
-    for name in ["min_severity", "monitors", "labels", "kinds"] {
-        form.blame(&format!("/match/{name}"), name);
-    }
-    form.content.buttons = vec![("save", "Save route")];
+
+    let weekly = Input::Checks(options([("true", "Remind weekly")]));
+    form.row([field(
+        "weekly_reminder",
+        "After an acknowledgement",
+        weekly,
+        "",
+    )]);
 }
 
 async fn run(mut form: Form<'_>, name: &str, stored: &Value) -> Page {
@@ -208,7 +223,12 @@ async fn save(form: &mut Form<'_>, name: &str, stored: &Value) -> Result<bool, F
     {
         return Ok(false);
     }
-    super::save(form, "routes", stored, json!(spec))
+
+    let options = Options {
+        weekly_reminder: form.get("weekly_reminder") == "true",
+        ..Options::default()
+    };
+    super::save(form, "routes", stored, options.added_to(json!(spec)))
         .await
         .map(|_| true)
 }

@@ -201,3 +201,24 @@ fn renegotiates_when_cached_transport_is_stale() {
         ["GET", "initialize", "server/discover", "tools/list"]
     );
 }
+
+#[test]
+fn only_a_newer_revision_gets_the_advice_to_upgrade() {
+    for (offered, is_newer) in [
+        ("2031-01-01", true),
+        ("2020-01-01", false),
+        ("draft", false),
+    ] {
+        let run = run(plan(), |request| {
+            Action::Json(400, err(request, -32022, json!({ "supported": [offered] })))
+        });
+
+        assert!(matches!(run.outcome, Outcome::Failed(_)));
+        assert_eq!(
+            discover_detail(&run).contains("upgrade Parallax"),
+            is_newer,
+            "{:#?}",
+            run.findings
+        );
+    }
+}

@@ -1,6 +1,7 @@
 //! When a channel receives a message.
 
 use super::*;
+use crate::internal::Timing;
 
 #[test]
 fn a_plain_outage_has_one_opening_and_one_resolution() {
@@ -233,4 +234,76 @@ fn alertmanager_receives_resends_until_five_minutes_after_the_resolution() {
         firing.into_iter().chain(resolutions).collect::<Vec<_>>()
     );
     assert_eq!(world.states(), ["delivered", "delivered"]);
+}
+
+#[test]
+fn after_a_long_absence_only_new_incidents_are_sent_at_once() {
+    for (has_recovered, last) in [(true, "resolved@100060"), (false, "reminder@100300")] {
+        let mut world = escalating();
+        let id = world.open(CRITICAL, &["docs"]);
+        world.save();
+
+        world.outbox = Outbox::new(Arc::new(world.resources.clone()), None);
+        Timing::of(&mut world.outbox).last_active = Some(world.now);
+        world.now += 100_000_000;
+        Timing::of(&mut world.outbox).handle_activity(world.now);
+        world.load();
+
+        world.open(CRITICAL, &["shop"]);
+        world.run(60);
+        if has_recovered {
+            world.resolve(id);
+        }
+        world.run(300);
+
+        assert_eq!(world.log("a"), ["opened@0", "opened@100000", last]);
+        assert_eq!(world.log("pagerduty").is_empty(), has_recovered);
+    }
+}
+
+#[test]
+fn a_route_can_remind_of_an_acknowledged_incident_weekly() {
+    let mut world = escalating();
+    Timing::of(&mut world.outbox).weekly_routes = world.resources.routes.keys().cloned().collect();
+    let id = world.open(CRITICAL, &["docs"]);
+    world.run(100);
+    world.acknowledge(id);
+    world.run(15 * 86_400);
+
+    assert_eq!(
+        world.log("a"),
+        [
+            "opened@0",
+            "acknowledged@100",
+            "reminder@604900",
+            "reminder@1209700"
+        ]
+    );
+    assert!(world.log("pagerduty").is_empty());
+}
+
+#[test]
+fn an_acknowledged_expiry_has_one_reminder_a_day_before() {
+    let mut world = World::new(&["a"], &[]);
+    let mut facts = api_types::member_facts::MemberFacts::default();
+    facts.expires_at = Some(Time::from_unix_ms(world.now + 11 * 86_400_000));
+    let id = world.open(WARNING, &["docs"]);
+    world.run(100);
+    world.acknowledge(id);
+
+    world
+        .outbox
+        .live
+        .get_mut(&id)
+        .unwrap()
+        .context
+        .facts
+        .insert("docs".into(), facts);
+    world.outbox.evaluate(id, world.now);
+    world.run(20 * 86_400);
+
+    assert_eq!(
+        world.log("a"),
+        ["opened@30", "acknowledged@100", "reminder@864000"]
+    );
 }

@@ -117,7 +117,12 @@ impl MonitorStates {
 
     /// Removes an agent that has been revoked.
     pub(crate) fn remove_agent(&self, agent: &str, now: Instant) {
-        self.update_mesh(now, |state, _| state.mesh.handle_gone(agent));
+        self.update_mesh(now, |state, _| {
+            for entry in state.monitors.values_mut() {
+                entry.remove_region_of(agent);
+            }
+            state.mesh.handle_gone(agent);
+        });
     }
 
     /// Starts or ends an agent's quarantine, during which its results do not count as votes.
