@@ -49,7 +49,7 @@ pub struct Member {
     pub(crate) is_flap_snoozed: bool,
     /// The start of a failure that returned unannounced, and when it is announced if it lasts.
     pub(crate) relapse: Option<(Ms, Ms)>,
-    /// How often the failure has returned after [`RESPONSE_TIMEOUT`] while the alert stayed open.
+    /// How often the failure has returned after `RESPONSE_TIMEOUT` while the alert stayed open.
     #[serde(default)]
     relapses: u8,
     /// Whether the subject has recovered and has a later row in another incident.
