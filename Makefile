@@ -260,7 +260,7 @@ fmt:
 shellcheck:
 	shellcheck .ci/run scripts/*.sh deploy/compose/start.sh tests/packages/compose.sh tests/run.sh tests/stages.sh \
 	  tests/compatibility/*.sh tests/fixtures/fragile/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
-	shellcheck deploy/install-cli.sh tests/packages/install-cli.sh tests/packages/release-files.sh
+	shellcheck deploy/debian/rotate-backups deploy/install-cli.sh tests/packages/install-cli.sh tests/packages/release-files.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
 lint-fixtures:

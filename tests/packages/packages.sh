@@ -141,6 +141,19 @@ enrolled
 must parallax-agent check-config --config /etc/parallax/agent.toml --state-dir /var/lib/parallax-agent
 must systemctl restart parallax-agent
 enrolled
+
+step "the backup timer is off, and its service keeps the latest backups"
+[ "$(inside systemctl is-enabled parallax-backup.timer)" = disabled ] || fail "the backup timer is enabled"
+must systemd-analyze verify --man=no parallax-backup.timer
+must install -m 600 /var/lib/parallax-coordinator/admin.key /etc/parallax/backup.key
+printf '%s\n' PARALLAX_API=https://localhost:8443 PARALLAX_API_CA_FILE=/etc/parallax/tls.crt KEEP_BACKUPS=2 > "$root/etc/parallax/backup.env"
+for _ in 1 2 3; do
+  must systemctl start parallax-backup.service
+  sleep 1
+done
+manifests=("$root"/var/lib/private/parallax-backups/*/manifest.json)
+[ "${#manifests[@]}" = 2 ] || fail "expected two backups: ${manifests[*]}"
+
 . tests/packages/https.sh
 enrolled
 if [ "${#releases[@]}" = 1 ]; then
