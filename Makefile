@@ -295,8 +295,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.6.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := 7aac567ffb16
+# The commit of release 0.7.0. The arguments are those of `doc`, so both use the same dependencies.
+RELEASE := 502bd13f4c6f
 semver: rocksdb
 	@scripts/prepare.sh jq:jq
 	@scripts/cargo-tools.sh $(TOOLS) semver-checks

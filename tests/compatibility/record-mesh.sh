@@ -112,6 +112,8 @@ monitors:
     read_resources: ["file:///readme"]
     widgets: true
     address_checks: false
+    ignore_warnings: [ipv6, error_results]
+    ignore_tools: ["beta_*"]
   broken:
     url: http://$host:19403/mcp
     interval: 10s
@@ -127,11 +129,13 @@ channels:
   alertmanager: {type: alertmanager, urls: ["http://$host:19407"]}
   hook: {type: webhook, url: "http://$host:19408/hook", secrets: [whsec_cGFyYWxsYXgtdGVzdGJlZC13ZWJob29rLXNlY3JldCE=]}
   late: {type: webhook, url: "http://$host:19409/hook"}
+  chat: {type: google_chat, url: "http://$host:19412/v1/spaces/a/messages?key=b&token=c"}
 routes:
   pages:
     match: {min_severity: critical}
     channels: [pager, alertmanager, hook]
     repeat: 2h
+    weekly_reminder: true
     escalate: {after: 12h, channels: [late]}
   changes: {events: [deploy, gate], channels: [hook]}
 slos:

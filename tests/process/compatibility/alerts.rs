@@ -315,3 +315,4 @@ upgrades!(from_0_3, "0.3.0");
 upgrades!(from_0_4, "0.4.0");
 upgrades!(from_0_5, "0.5.0");
 upgrades!(from_0_6, "0.6.0");
+upgrades!(from_0_7, "0.7.0");

@@ -66,6 +66,12 @@ const STORED_SINCE_0_6: [(&str, &str); 2] = [
     ("monitors/paused", "/spec/address_checks"),
 ];
 
+/// The same for ignored warnings, which are stored since 0.7.0.
+const STORED_SINCE_0_7: [(&str, &str); 2] = [
+    ("monitors/paused", "/spec/ignore_warnings"),
+    ("monitors/paused", "/spec/ignore_tools"),
+];
+
 /// Fields of keys and agents that describe the running process instead of stored data.
 const VOLATILE: [&str; 15] = [
     "last_used_at",
@@ -98,6 +104,7 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         &STORED_SINCE_0_4,
         &STORED_SINCE_0_5,
         &STORED_SINCE_0_6,
+        &STORED_SINCE_0_7,
     ];
     for (path, pointer) in added[..=release.unwrap()].concat() {
         let current = recording.get("coordinator/admin.key", path).await;
