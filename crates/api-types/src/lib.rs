@@ -20,6 +20,7 @@
 
 mod address;
 pub mod agents;
+mod aliases;
 pub mod apply;
 pub mod audit;
 pub mod authority;
@@ -81,6 +82,7 @@ mod witness_errors;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::address::is_private;
+    pub use crate::aliases::AliasKind;
     pub use crate::closure::{
         ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
         is_ended_by_edit,

@@ -3,6 +3,7 @@
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::internal::AliasKind;
 use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
 use model::MonitorId;
 
@@ -14,6 +15,8 @@ use crate::style;
 const NAME_ARGS: [&str; 2] = ["monitor", "monitors"];
 /// The ID of the argument whose values are `NAME=MONITOR,…`.
 const COMPONENT_ARG: &str = "component";
+/// The ID of the switch that stops a command from creating its monitor.
+const NO_REGISTER_ARG: &str = "no_register";
 
 /// The stored name for each alias.
 type StoredNames = BTreeMap<String, String>;
@@ -28,7 +31,10 @@ pub(crate) async fn find_aliases(mut command: &Command, mut matches: &ArgMatches
     }
 
     let mut names = monitor_names(command, matches);
-    names.retain(aliases::is_hashed);
+    if may_register(matches) {
+        // Only a hashed name identifies a URL. Any other is the name of the new monitor.
+        names.retain(|name| AliasKind::of(name) == AliasKind::Hashed);
+    }
     if names.is_empty() {
         return StoredNames::new();
     }
@@ -44,6 +50,11 @@ pub(crate) async fn find_aliases(mut command: &Command, mut matches: &ArgMatches
 
     api.share_client();
     stored
+}
+
+/// Returns whether the command creates the monitor that it names, as `verify` does.
+fn may_register(matches: &ArgMatches) -> bool {
+    matches!(matches.try_get_one(NO_REGISTER_ARG), Ok(Some(&false)))
 }
 
 fn monitor_names(command: &Command, matches: &ArgMatches) -> BTreeSet<MonitorId> {

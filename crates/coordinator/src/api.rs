@@ -8,6 +8,7 @@ mod apply;
 mod audit;
 mod backup;
 mod body;
+mod confinement;
 mod connection;
 mod contract;
 mod convert;

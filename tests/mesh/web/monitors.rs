@@ -241,6 +241,27 @@ async fn a_clone_gets_a_secret_only_for_the_same_server_and_an_unrestricted_key(
 }
 
 #[tokio::test]
+async fn a_clone_gets_no_alias() {
+    let (coordinator, browser) = start().await;
+    let labels = json!({ "hashed_name": "a-5f1c0e6a9b3d7c42", "short_name": "a", "team": "b" });
+    api(
+        &coordinator,
+        "PUT",
+        "monitors/docs",
+        json!({ "url": URL.1, "labels": labels }),
+    )
+    .await;
+
+    expect(
+        &save(&browser, CLONE, &[("name", "billing")]).await,
+        303,
+        "",
+    );
+    let clone = read(&coordinator, "monitors/billing").await;
+    assert_eq!(clone["spec"]["labels"], json!({ "team": "b" }));
+}
+
+#[tokio::test]
 async fn a_clone_gets_no_secret_from_a_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_owned();

@@ -1,64 +1,58 @@
-//! Finds a monitor by the hashed name of its URL, such as `docs-example-com-5f1c0e6a9b3d7c42`.
-//!
-//! When `monitor add` chooses a short name such as `docs`, it stores the hashed name in a label, as
-//! the monitor's *alias*. A monitor that a person named has no alias, even with the same URL.
+//! Finds monitors by their aliases, which [`AliasKind`] defines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_types::internal::AliasKind;
 use api_types::monitors::Monitor;
 use model::MonitorId;
 
 use super::monitors::{self, Filter};
 use super::{Error, NO_SUCH_MONITOR, OTHER_MONITOR, Options, Request, monitor_path, statuses};
 
-/// The label that holds the alias.
-pub(crate) const LABEL: &str = "hashed_name";
-/// For more names than this, listing all monitors replaces one request for each name.
+/// Up to this many names are first read one by one, which is cheaper than a search by label.
 const MAX_SINGLE_LOOKUPS: usize = 5;
 /// Limits the delay that a coordinator that does not respond adds to a command.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Returns whether a name has the form that [`MonitorId::of_url`] produces.
-pub(crate) fn is_hashed(name: &MonitorId) -> bool {
-    name.as_str().rsplit_once('-').is_some_and(|(_, hash)| {
-        hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
-    })
-}
 
 /// Returns the monitor for each of `names` that is the alias of exactly one monitor, and the name
 /// of none. Returns nothing if the API fails, which the command's own request then reports.
 pub(crate) async fn find(
     api: &Options,
-    mut names: BTreeSet<MonitorId>,
+    names: BTreeSet<MonitorId>,
 ) -> BTreeMap<MonitorId, Monitor> {
     if names.len() <= MAX_SINGLE_LOOKUPS && !is_any_missing(api, &names).await {
         return BTreeMap::new();
     }
 
-    let monitors = visible_monitors(api).await.unwrap_or_default();
-    for monitor in &monitors {
-        names.remove(&monitor.id);
+    let mut candidates = BTreeMap::<MonitorId, Vec<Monitor>>::new();
+    for kind in BTreeSet::from_iter(names.iter().map(AliasKind::of)) {
+        for monitor in labelled_monitors(api, kind).await.unwrap_or_default() {
+            let alias = monitor
+                .definition()
+                .and_then(|spec| kind.read(&monitor.id, &spec));
+            if let Some(alias) = alias.filter(|alias| names.contains(alias)) {
+                candidates.entry(alias).or_default().push(monitor);
+            }
+        }
     }
 
     let mut found = BTreeMap::new();
-    for monitor in monitors {
-        if let Some(alias) = alias_of(&monitor).filter(|alias| names.contains(alias))
-            && found.insert(alias.clone(), monitor).is_some()
+    for (alias, monitors) in candidates {
+        if let Ok([monitor]) = <[Monitor; 1]>::try_from(monitors)
+            && is_any_missing(api, [&alias]).await
         {
-            // The alias is ambiguous.
-            found.remove(&alias);
-            names.remove(&alias);
+            found.insert(alias, monitor);
         }
     }
     found
 }
 
-fn alias_of(monitor: &Monitor) -> Option<MonitorId> {
-    monitor.definition()?.labels.get(LABEL)?.parse().ok()
-}
-
-async fn is_any_missing(api: &Options, names: &BTreeSet<MonitorId>) -> bool {
+/// Returns `false` if the API fails.
+pub(crate) async fn is_any_missing(
+    api: &Options,
+    names: impl IntoIterator<Item = &MonitorId>,
+) -> bool {
     for name in names {
         let request = Request::get(&monitor_path(name.as_str(), "")).timeout(LOOKUP_TIMEOUT);
         if let Err(error) = api.send(&request).await {
@@ -68,8 +62,9 @@ async fn is_any_missing(api: &Options, names: &BTreeSet<MonitorId>) -> bool {
     false
 }
 
-async fn visible_monitors(api: &Options) -> Result<Vec<Monitor>, Error> {
-    match monitors::list(api, &Filter::default()).await {
+/// Returns at least the visible monitors that have the label of `kind`.
+async fn labelled_monitors(api: &Options, kind: AliasKind) -> Result<Vec<Monitor>, Error> {
+    match monitors::list(api, &Filter::of_labels(&[kind.label().to_owned()])).await {
         Ok(all) => Ok(all.into_iter().map(|listed| listed.monitor).collect()),
         // A restricted key may list only the statuses of its monitors.
         Err(Error::Refused { kind, .. }) if kind == OTHER_MONITOR => {

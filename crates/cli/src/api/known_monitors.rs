@@ -1,8 +1,8 @@
 //! The existing monitors, for choosing the name of a URL.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::{numbered, short_name};
+use api_types::internal::{AliasKind, numbered, short_name};
 use api_types::monitors::Monitor;
 use model::{MonitorId, TargetUrl};
 
@@ -13,6 +13,8 @@ use super::{Error, Options};
 pub(crate) struct KnownMonitors {
     by_name: BTreeMap<MonitorId, Monitor>,
     by_url: BTreeMap<String, Vec<MonitorId>>,
+    /// The short aliases, which a new monitor must not take from their monitors.
+    aliases: BTreeSet<MonitorId>,
     /// The untried names for each short name, so that similar URLs do not repeat the search.
     candidates: BTreeMap<String, Box<dyn Iterator<Item = String>>>,
 }
@@ -28,6 +30,9 @@ impl KnownMonitors {
                     .entry(spec.url.as_url().to_string())
                     .or_default()
                     .push(monitor.id.clone());
+                known
+                    .aliases
+                    .extend(AliasKind::Short.read(&monitor.id, &spec));
             }
             known.by_name.insert(monitor.id.clone(), monitor);
         }
@@ -54,7 +59,11 @@ impl KnownMonitors {
             .entry(short_name(url))
             .or_insert_with_key(|base| Box::new(numbered(base)))
             .map_while(|name| name.parse().ok())
-            .find(|name| !is_reserved(name) && !self.by_name.contains_key(name))
+            .find(|name| {
+                !is_reserved(name)
+                    && !self.by_name.contains_key(name)
+                    && !self.aliases.contains(name)
+            })
             .unwrap_or_else(|| MonitorId::of_url(url))
     }
 }

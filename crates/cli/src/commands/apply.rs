@@ -165,14 +165,14 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
     let variables = Variables::default();
     let lookup = |name: &str| variables.value(name);
     let mut contents = files::read(&names.map_err(Error::Files)?, args.format, &lookup)?;
-    names::resolve(&args, &mut contents).await;
+    names::resolve_entries(&args, &mut contents).await;
 
     let files::Contents {
         mut file,
-        definitions,
-        series,
+        mut definitions,
+        mut series,
         rows,
-        kept,
+        mut kept,
     } = contents;
     let (mut changes, mut unset) = (Vec::new(), BTreeMap::new());
     for (id, mut spec) in file.monitors {
@@ -185,6 +185,14 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         });
     }
     url_list::add_changes(&args.api, rows, &mut changes).await?;
+    names::resolve_references(
+        &args.api,
+        &changes,
+        &mut definitions,
+        &mut series,
+        &mut kept,
+    )
+    .await;
     file.skipped
         .extend(keep::check(&args.api, &kept, &changes).await?);
     maintenance::check(&args.api, &series, &changes).await?;

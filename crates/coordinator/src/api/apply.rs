@@ -10,8 +10,8 @@ use http::StatusCode;
 use model::MonitorId;
 use model::monitor::{FieldError, is_id};
 
+use super::confinement::confine;
 use super::keys::{Caller, restricted_key};
-use super::monitors::check_twin;
 use super::problem::{Json, Problem, parse_spec};
 use super::warnings::loads_and_warnings;
 use super::{Shared, convert};
@@ -157,8 +157,8 @@ impl Batch<'_> {
         items: &mut Vec<PutItem>,
     ) -> Result<(), Problem> {
         for item in monitors {
-            let spec = parse_spec(item.spec)?;
-            check_twin(self.state, self.caller, &item.name, &spec).await?;
+            let mut spec = parse_spec(item.spec)?;
+            confine(self.state, self.caller, &item.name, spec.spec_mut()).await?;
             items.push(PutItem {
                 id: item.name,
                 spec,

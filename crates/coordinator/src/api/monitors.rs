@@ -6,10 +6,11 @@ use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use model::monitor::FieldError;
-use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
 use serde_json::json;
 use store::Store as _;
 
+use super::confinement::confine;
 use super::keys::Caller;
 use super::listing::Listing;
 use super::problem::{Id, Json, Problem, parse_spec};
@@ -18,7 +19,6 @@ use super::warnings::loads_and_warnings;
 use super::{Shared, convert};
 use crate::access::audit::{Target, Unchanged};
 use crate::base::monitor_options;
-use crate::deploys::first_new_query;
 use crate::monitors::ownership::{self, Ownership};
 use crate::monitors::registry::{self, PutOptions, RegistryError};
 use crate::scheduling::assignment::PAGE_SIZE;
@@ -185,44 +185,14 @@ pub(super) fn put_options(
     })
 }
 
-/// Fails if a restricted key sets a twin that it cannot read, because a monitor's status reveals
-/// its twin's verdict. Also fails if it adds a PromQL query, which can read any monitor's series.
-pub(super) async fn check_twin(
-    state: &AppState,
-    caller: &Caller,
-    id: &MonitorId,
-    spec: &MonitorSpec,
-) -> Result<(), Problem> {
-    if let (Some(twin), Some(allowed)) = (&spec.twin, &caller.monitors)
-        && !allowed.contains(twin.as_str())
-    {
-        let known = state.store.monitor(id).await?;
-        if known.is_none_or(|known| known.spec.twin.as_ref() != Some(twin)) {
-            let detail = "must be one of the monitors that this key is restricted to";
-            return Err(Problem::fields(vec![FieldError::new("/twin", detail)]));
-        }
-    }
-    if let (Some(gate), Some(_)) = (&spec.gate, &caller.monitors) {
-        let known = state.store.monitor(id).await?;
-        let known = known.and_then(|known| known.spec.gate).unwrap_or_default();
-        if let Some(n) = first_new_query(gate, &known) {
-            let detail = "can be added or changed only with a key that is not restricted to some \
-                          monitors, because a query can read any series";
-            let pointer = format!("/gate/promql/{n}/query");
-            return Err(Problem::fields(vec![FieldError::new(pointer, detail)]));
-        }
-    }
-    Ok(())
-}
-
 async fn upsert(
     state: &AppState,
     caller: &Caller,
     id: MonitorId,
     options: PutOptions<'_>,
-    spec: MonitorDefinition,
+    mut spec: MonitorDefinition,
 ) -> Result<Response, Problem> {
-    check_twin(state, caller, &id, &spec).await?;
+    confine(state, caller, &id, spec.spec_mut()).await?;
     let target = Target(id.to_string());
     let applied = state.monitors.registry.put(id, spec, options).await?;
     let dry_run = options.dry_run.then_some(applied.change);

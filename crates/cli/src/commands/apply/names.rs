@@ -1,28 +1,28 @@
-//! Replaces the hashed names in files with the names of the monitors whose [`aliases`] they are.
+//! Replaces the [`aliases`] in files with the names of their monitors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::internal::AliasKind;
 use api_types::monitors::{ManagedBy, Monitor};
 use model::MonitorId;
 use resource::Spec;
+use resource::internal::FullDefinition;
 
 use super::ApplyArgs;
 use super::files::Contents;
-use crate::api::aliases;
+use crate::api::batch::Change;
+use crate::api::{Options, aliases};
+use crate::maintenance_series::Series;
 
-/// Renames the monitors in `contents`, and the references to monitors.
-pub(super) async fn resolve(args: &ApplyArgs, contents: &mut Contents) {
+/// The monitor's name for each alias.
+type Names = BTreeMap<MonitorId, MonitorId>;
+
+/// Renames the entries that have a hashed name. Any other name does not identify a URL, so its
+/// entry defines a monitor of that name.
+pub(super) async fn resolve_entries(args: &ApplyArgs, contents: &mut Contents) {
     let defined = BTreeSet::from_iter(contents.file.monitors.iter().map(|(id, _)| id.clone()));
-    let mut names = &defined | &contents.kept;
-    for definition in &contents.definitions {
-        for (_, id) in definition.spec.monitor_references() {
-            names.insert(id.clone());
-        }
-    }
-    for (_, series) in &contents.series {
-        names.extend(series.monitors().iter().cloned());
-    }
-    names.retain(aliases::is_hashed);
+    let mut hashed = defined.clone();
+    hashed.retain(|name| AliasKind::of(name) == AliasKind::Hashed);
 
     // An entry must not replace a monitor that belongs to another entry or to other files.
     let is_replaceable = |monitor: &Monitor| {
@@ -31,36 +31,82 @@ pub(super) async fn resolve(args: &ApplyArgs, contents: &mut Contents) {
             && monitor.managed_by != ManagedBy::File
             && (monitor.source.is_none() || monitor.source == args.source)
     };
-    let mut found = aliases::find(&args.api, names).await;
-    found.retain(|alias, monitor| !defined.contains(alias) || is_replaceable(monitor));
+    let mut found = aliases::find(&args.api, hashed).await;
+    found.retain(|_, monitor| is_replaceable(monitor));
 
-    let rename = |id: &MonitorId| found.get(id).map_or(id, |monitor| &monitor.id).clone();
-    contents.kept = contents.kept.iter().map(rename).collect();
     for (id, definition) in &mut contents.file.monitors {
-        if found.contains_key(id) {
-            definition
-                .labels
-                .insert(aliases::LABEL.to_owned(), id.to_string());
+        if let Some(monitor) = found.remove(id) {
+            AliasKind::Hashed.write(definition.spec_mut(), id);
+            *id = monitor.id;
         }
-        *id = rename(id);
     }
-    for (_, series) in &mut contents.series {
+}
+
+/// Renames the references to monitors, which may be stored or among `changes`.
+pub(super) async fn resolve_references(
+    api: &Options,
+    changes: &[Change],
+    definitions: &mut [FullDefinition],
+    series: &mut [(String, Series)],
+    kept: &mut BTreeSet<MonitorId>,
+) {
+    let mut referenced = kept.clone();
+    for definition in definitions.iter() {
+        for (_, id) in definition.spec.monitor_references() {
+            referenced.insert(id.clone());
+        }
+    }
+    for (_, series) in series.iter() {
+        referenced.extend(series.monitors().iter().cloned());
+    }
+
+    let names = find(api, changes, referenced).await;
+    let rename = |id: &MonitorId| names.get(id).unwrap_or(id).clone();
+    *kept = kept.iter().map(rename).collect();
+    for (_, series) in series {
         series.rename_monitors(rename);
     }
-    for definition in &mut contents.definitions {
-        if let Some(renamed) = with_stored_names(&definition.spec, &found) {
+    for definition in definitions {
+        if let Some(renamed) = with_stored_names(&definition.spec, &names) {
             definition.spec = renamed;
         }
     }
 }
 
+/// Returns the aliases among `referenced`, as they will be once `changes` are applied.
+async fn find(api: &Options, changes: &[Change], mut referenced: BTreeSet<MonitorId>) -> Names {
+    for change in changes {
+        referenced.remove(&change.id);
+    }
+
+    let mut names = Names::new();
+    for change in changes {
+        for kind in AliasKind::ALL {
+            if let Some(alias) = kind.read(&change.id, &change.spec)
+                && referenced.remove(&alias)
+                && aliases::is_any_missing(api, [&alias]).await
+            {
+                names.insert(alias, change.id.clone());
+            }
+        }
+    }
+
+    let stored = aliases::find(api, referenced).await;
+    names.extend(
+        stored
+            .into_iter()
+            .map(|(alias, monitor)| (alias, monitor.id)),
+    );
+    names
+}
+
 /// Returns `None` if the spec has no alias.
-fn with_stored_names(spec: &Spec, found: &BTreeMap<MonitorId, Monitor>) -> Option<Spec> {
+fn with_stored_names(spec: &Spec, names: &Names) -> Option<Spec> {
     let mut renamed = None;
     for (pointer, id) in spec.monitor_references() {
-        if let Some(monitor) = found.get(id) {
+        if let Some(name) = names.get(id) {
             let fields = renamed.get_or_insert_with(|| spec.to_json_with_secrets());
-            *fields.pointer_mut(&pointer)? = monitor.id.as_str().into();
+            *fields.pointer_mut(&pointer)? = name.as_str().into();
         }
     }
     Spec::decode(spec.kind(), renamed?).ok()

@@ -6,6 +6,7 @@ mod sheet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 
+use api_types::internal::AliasKind;
 use input::text::{EncodingError, trim};
 use model::file::{MAX_FILE_BYTES, MAX_MONITOR_BYTES, MAX_MONITORS, Position, Problems};
 use model::{MonitorDefinition, MonitorId};
@@ -148,25 +149,40 @@ fn slug(title: &str) -> Option<MonitorId> {
     name_of(&Vec::from_iter(words).join("-"))
 }
 
+/// Returns `spec` with a short alias. A row that has no room for that label, or uses it, stays as it is.
+fn with_alias(spec: &MonitorDefinition, alias: Option<&MonitorId>) -> MonitorDefinition {
+    let mut labelled = spec.clone();
+    if let Some(alias) = alias {
+        AliasKind::Short.write(labelled.spec_mut(), alias);
+    }
+
+    if labelled.labels.len() > spec.labels.len() && labelled.problems().is_empty() {
+        labelled
+    } else {
+        spec.clone()
+    }
+}
+
 impl Row {
-    /// Names a row after its title, or else its URL. A monitor that exists keeps its name.
-    fn derived_name(
+    /// Returns the row's name, and its alias if a title names a new monitor instead of the URL.
+    /// A monitor that exists keeps its name.
+    fn names(
         &self,
         known: &mut KnownMonitors,
         is_reserved: impl Fn(&MonitorId) -> bool,
-    ) -> MonitorId {
-        let by_url = known.name_for(&self.spec.url, &is_reserved);
-        let is_usable = |name: &MonitorId| match known.get(name) {
-            Some(stored) => stored
-                .definition()
-                .is_some_and(|spec| spec.url == self.spec.url),
-            None => true,
-        };
+    ) -> (MonitorId, Option<MonitorId>) {
+        if let Some(name) = &self.name {
+            return (name.clone(), None);
+        }
 
-        let by_title = self.spec.options.display_name.as_deref().and_then(slug);
-        by_title
-            .filter(|name| known.get(&by_url).is_none() && !is_reserved(name) && is_usable(name))
-            .unwrap_or(by_url)
+        let by_url = known.name_for(&self.spec.url, &is_reserved);
+        let is_free = |name: &MonitorId| known.get(name).is_none() && !is_reserved(name);
+        match self.spec.options.display_name.as_deref().and_then(slug) {
+            Some(by_title) if by_title != by_url && is_free(&by_url) && is_free(&by_title) => {
+                (by_title, Some(by_url))
+            }
+            Some(_) | None => (by_url, None),
+        }
     }
 
     fn new(file: &str, line: u64, cells: &Cells) -> Result<Self, String> {
@@ -211,11 +227,16 @@ impl Row {
     }
 
     /// A row cannot express credentials or calls, so an existing monitor keeps what the row omits.
-    fn to_change(&self, id: MonitorId, known: &KnownMonitors) -> Result<Change, String> {
+    fn to_change(
+        &self,
+        id: MonitorId,
+        alias: Option<&MonitorId>,
+        known: &KnownMonitors,
+    ) -> Result<Change, String> {
         let Some(stored) = known.get(&id) else {
             return Ok(Change {
                 id,
-                spec: self.spec.clone(),
+                spec: with_alias(&self.spec, alias),
                 if_generation: Some(0),
             });
         };
@@ -237,7 +258,9 @@ impl Row {
             spec.interval = self.spec.interval;
         }
         if !self.spec.labels.is_empty() {
-            spec.labels.clone_from(&self.spec.labels);
+            let alias = AliasKind::Short.read(&id, &spec);
+            spec.labels
+                .clone_from(&with_alias(&self.spec, alias.as_ref()).labels);
         }
         match spec.problems().iter().find(|it| !earlier.contains(it)) {
             Some(it) => Err(format!("monitor {id}: {}: {}", it.pointer, it.detail)),
@@ -277,12 +300,9 @@ pub(super) async fn add_changes(
             )),
             None => {
                 let is_reserved = |name: &MonitorId| used.contains(name) || chosen.contains(name);
-                let id = row
-                    .name
-                    .clone()
-                    .unwrap_or_else(|| row.derived_name(&mut known, is_reserved));
+                let (id, alias) = row.names(&mut known, is_reserved);
                 if used.insert(id.clone()) {
-                    row.to_change(id, &known)
+                    row.to_change(id, alias.as_ref(), &known)
                 } else {
                     Err(format!("name: another file also defines {id}; remove one"))
                 }

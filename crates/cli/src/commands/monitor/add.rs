@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api_types::apply::ApplyRequest;
+use api_types::internal::AliasKind;
 use api_types::status::Status;
 use clap::Args;
 use model::internal::cold_start;
@@ -151,8 +152,7 @@ async fn define(args: &AddArgs) -> Result<(MonitorId, MonitorDefinition), Error>
     if args.name.is_none() {
         let hashed = std::mem::replace(&mut id, default_name(args, &spec.url).await);
         if id != hashed {
-            spec.labels
-                .insert(aliases::LABEL.to_owned(), hashed.to_string());
+            AliasKind::Hashed.write(spec.spec_mut(), &hashed);
         }
     }
 

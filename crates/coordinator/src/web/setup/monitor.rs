@@ -4,6 +4,7 @@ mod layout;
 mod login;
 
 use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest};
+use api_types::internal::AliasKind;
 use api_types::monitors::{ManagedBy, Monitor};
 use axum::Extension;
 use axum::extract::Path;
@@ -141,6 +142,9 @@ pub(super) async fn clone(
     let shown = &mut stored.spec.options.display_name;
     *shown = Some(format!("{} copy", shown.as_ref().unwrap_or(&name)));
     stored.spec.paused = None;
+    for kind in AliasKind::ALL {
+        stored.spec.labels.remove(kind.label());
+    }
     form.start_with(stored.values(), stored.monitor.generation);
     run(form, Mode::Clone(&stored)).await
 }
