@@ -35,6 +35,7 @@ pub(crate) use promql::Prometheus;
 pub use promql::PrometheusAccess;
 pub(crate) use records::RecordFilter;
 pub(crate) use request::{DeployError, Requester, Written};
+pub(crate) use start::RolloutWait;
 pub(crate) use stats::{DeployStats, running_since};
 
 use crate::base::clock::unix_ms;

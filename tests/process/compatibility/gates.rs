@@ -1,9 +1,10 @@
-//! Runs gates beside a rollout, as pipelines of 0.5.0 do.
+//! Runs gates beside a rollout and after one, as pipelines of 0.5.0 and 0.6.0 do.
 
 use std::process::Output;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use support::http_client::client;
 use testbed::server::{Dialect, Options, Server};
 
 use crate::rig::{ALLOW, Canaries, Rig};
@@ -52,4 +53,32 @@ async fn a_gate_beside_a_rollout_judges_the_release_that_arrives() {
     let (dead, slow, ()) = tokio::join!(gate(&rig, &named), gate(&rig, "slow"), rollouts);
     let statuses = (dead.status.code(), slow.status.code());
     assert_eq!(statuses, (Some(1), Some(0)), "{dead:?}\n{slow:?}");
+}
+
+#[tokio::test]
+async fn a_gate_after_a_rollout_does_not_wait_for_the_servers_version() {
+    let rig = Rig::start(&ALLOW).await;
+    let canaries = Canaries::start(&rig).await;
+    let _agent = rig.agent("eu-1", "eu/a", &canaries.args()).await;
+    let (_server, _) = begin_rollout(&rig, "docs").await;
+    let (_other_server, deploy) = begin_rollout(&rig, "older-cli").await;
+
+    let request = json!({
+        "monitor": "older-cli", "deploy": deploy, "warmup": "1s", "for": "10s", "interval": "1s",
+        "error_rate": { "acceptable": 0.1, "limit": 0.5 },
+    });
+    let request = client()
+        .post(format!("http://{}/api/v1/gates", rig.http))
+        .bearer_auth(rig.key())
+        .header("user-agent", "parallax/0.6.0")
+        .header("content-type", "application/json")
+        .body(request.to_string());
+    assert_eq!(request.send().await.unwrap().status(), 201);
+
+    let line = format!("deploy create docs --revision bbb --result running --gate {RULES}");
+    let printed = tokio::time::timeout(Duration::from_secs(90), rig.parallax(&line)).await;
+    let printed = printed.expect("the gate waits for the version");
+    assert!(printed.contains("confirm"), "{printed}");
+    rig.until("gates/1", 60, |gate| gate["decision"] == "promote")
+        .await;
 }

@@ -16,7 +16,7 @@ use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem};
 use super::query::{DEFAULT_LIMIT, Query};
 use crate::access::audit::{Target, Unchanged};
-use crate::deploys::{DeployError, RecordFilter, Requester, Written};
+use crate::deploys::{DeployError, RecordFilter, Requester, RolloutWait, Written};
 
 /// Maximum value of `wait`. It leaves time to respond within the request timeout.
 const MAX_WAIT: Duration = Duration::from_secs(25);
@@ -97,17 +97,33 @@ pub(super) async fn start_gate(
     State(state): Shared,
     Key(key): Key,
     query: Query,
+    headers: http::HeaderMap,
     Json(request): Json<GateRequest>,
 ) -> Result<Response, Problem> {
-    let deploy_timeout = query.value("deploy_timeout", |text| {
+    let timeout = query.value("deploy_timeout", |text| {
         let timeout = input::duration::parse(text).ok();
         let timeout = timeout.filter(|timeout| *timeout <= MAX_DEPLOY_TIMEOUT);
         timeout.ok_or("must be a duration of at most 2h, such as 15m")
     })?;
+    // A request that names no deploy may get that of another job, whose rollout it does not know.
+    let is_after_rollout =
+        query.flag("after_rollout")? || is_from_deploy_command(&headers, &request);
+    let rollout = RolloutWait {
+        is_finished: is_after_rollout && request.deploy.is_some(),
+        timeout,
+    };
 
     let deploys = &state.features.deploys;
-    let (gate, written) = deploys.start_gate(&key, request, deploy_timeout).await?;
+    let (gate, written) = deploys.start_gate(&key, request, rollout).await?;
     Ok(respond(&gate, written, &gate.monitor))
+}
+
+/// Recognises `deploy create --gate` of the releases up to 0.7.0, which lack `after_rollout`. Their
+/// `gate run` always sends a key.
+fn is_from_deploy_command(headers: &http::HeaderMap, request: &GateRequest) -> bool {
+    let user_agent = headers.get(http::header::USER_AGENT);
+    user_agent.is_some_and(|value| value.as_bytes().starts_with(b"parallax/"))
+        && request.key.is_none()
 }
 
 pub(super) async fn list_gates(

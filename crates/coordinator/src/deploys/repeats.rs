@@ -7,7 +7,7 @@ use model::verdict::Verdict;
 use model::{MonitorId, Outcome};
 
 use super::gates::SHORT_HISTORY;
-use super::{DeployError, Deploys, Requester, now_ms};
+use super::{DeployError, Deploys, Requester, RolloutWait, now_ms};
 
 /// How many reported rollbacks are remembered. A forgotten one is reported once more.
 const MAX_REPORTED: usize = 1024;
@@ -66,7 +66,10 @@ impl Deploys {
             gate.rules.known().cloned().unwrap_or_default(),
         );
         (request.key, request.deploy) = (Some(gate.key), gate.deploy);
-        Ok(self.start_gate(requester, request, None).await?.0)
+        Ok(self
+            .start_gate(requester, request, RolloutWait::default())
+            .await?
+            .0)
     }
 
     pub(super) fn note_reported(&self, requester: &Requester, gate: &Gate) {

@@ -19,14 +19,22 @@ const MAX_RUNNING: usize = 256;
 /// The same limit for one monitor, so that one pipeline cannot block the others.
 const MAX_RUNNING_PER_MONITOR: usize = 8;
 
+/// What a request states about the rollout of a deploy that is still `running`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RolloutWait {
+    /// Whether the caller has finished it.
+    pub(crate) is_finished: bool,
+    /// How long a new gate waits for it.
+    pub(crate) timeout: Option<Duration>,
+}
+
 impl Deploys {
-    /// Starts a gate, or returns the one that the request repeats. `deploy_timeout` limits a new
-    /// gate's wait for a running deploy.
+    /// Starts a gate, or returns the one that the request repeats.
     pub(crate) async fn start_gate(
         &self,
         requester: &Requester,
         request: GateRequest,
-        deploy_timeout: Option<Duration>,
+        rollout: RolloutWait,
     ) -> Result<(Gate, Written), DeployError> {
         let monitor = &request.monitor;
         requester.require(monitor.as_str())?;
@@ -46,7 +54,7 @@ impl Deploys {
         self.require_capacity(monitor)?;
         gate.actor = Some(requester.actor.clone());
         let started = self
-            .launch(&request, gate, rules, deployed_ms, &history, deploy_timeout)
+            .launch(&request, gate, rules, deployed_ms, &history, rollout)
             .await;
         if started.is_err() {
             // The first error is the one to report. The schedule changes even if this write fails.
@@ -63,7 +71,7 @@ impl Deploys {
         rules: GateSpec,
         deployed_ms: u64,
         history: &History,
-        deploy_timeout: Option<Duration>,
+        rollout: RolloutWait,
     ) -> Result<Gate, DeployError> {
         let monitor = &request.monitor;
         self.reschedule(monitor, Some(rules.effective_interval()))
@@ -85,7 +93,7 @@ impl Deploys {
         let stored = self.store.monitor(monitor).await?;
         let seen = self.observe_schedule(monitor, stored.as_ref(), &witnesses);
         let mut watch = Watch::start(gate, deployed_ms, rules, history, &seen);
-        if let Some(timeout) = deploy_timeout {
+        if let Some(timeout) = rollout.timeout {
             watch.set_deploy_timeout(timeout);
         }
         let deploy = history
@@ -96,6 +104,9 @@ impl Deploys {
             && self.is_deployer(actor, deploy)
         {
             watch.set_deployer(request.deploy.is_some());
+        }
+        if rollout.is_finished {
+            watch.set_rollout_finished();
         }
         let progress = Progress::new(monitor.clone(), watch);
         self.commit(progress.store(transaction)?).await?;

@@ -18,6 +18,9 @@ const START_RETRY_LIMIT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Minimum time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// The query of a command that records a deploy and then waits for its gate, so that it can only
+/// follow the rollout.
+const AFTER_ROLLOUT: &str = "?after_rollout=true";
 
 /// How a command waits for a gate.
 #[derive(Debug, Args)]
@@ -42,7 +45,8 @@ impl WaitArgs {
         request: &GateRequest,
         deploy_timeout: Option<Period>,
     ) -> Result<Gate, Error> {
-        let gate = self.post(api, request, deploy_timeout).await?;
+        let query = deploy_timeout.map(|timeout| format!("?deploy_timeout={timeout}"));
+        let gate = self.post(api, request, &query.unwrap_or_default()).await?;
         Ok(self.announce(gate))
     }
 
@@ -56,25 +60,18 @@ impl WaitArgs {
         mut request: GateRequest,
         has_revision: bool,
     ) -> Result<Gate, Error> {
-        let gate = self.post(api, &request, None).await?;
+        let gate = self.post(api, &request, AFTER_ROLLOUT).await?;
         if gate.decision == Decision::Pending
             || (gate.decision == Decision::Promote && has_revision)
         {
             return Ok(self.announce(gate));
         }
         request.key = Some(super::unique_key());
-        self.start(api, &request, None).await
+        Ok(self.announce(self.post(api, &request, AFTER_ROLLOUT).await?))
     }
 
-    async fn post(
-        &self,
-        api: &Options,
-        request: &GateRequest,
-        deploy_timeout: Option<Period>,
-    ) -> Result<Gate, Error> {
-        let query = deploy_timeout.map(|timeout| format!("?deploy_timeout={timeout}"));
-        let path = format!("/api/v1/gates{}", query.unwrap_or_default());
-        let request = Request::post(&path).json(request);
+    async fn post(&self, api: &Options, request: &GateRequest, query: &str) -> Result<Gate, Error> {
+        let request = Request::post(&format!("/api/v1/gates{query}")).json(request);
         let limit = self.retry_for.duration().min(START_RETRY_LIMIT);
         self.call(api, &request, limit).await
     }

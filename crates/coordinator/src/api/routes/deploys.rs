@@ -66,6 +66,12 @@ pub(super) fn gates() -> [Operation; 4] {
              `2h`. Default: it starts to judge 10 minutes after the deploy began.",
             json!({ "type": "string" }),
         )
+        .query_param(
+            "after_rollout",
+            "Whether the caller has finished the rollout of the `deploy` that it names. A new gate then \
+             judges the server at once, whatever version it reports. Default: false.",
+            json!({ "type": "boolean" }),
+        )
         .query_rules(&[QueryRule::IgnoreUnknown])
         .request_body::<GateRequest>()
         .response::<Gate>(CREATED)

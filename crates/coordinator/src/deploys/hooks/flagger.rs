@@ -12,7 +12,7 @@ use model::monitor::GateSpec;
 use super::{MAX_SEARCHED, ignored, key_part, response, update_of};
 use crate::base::clock::unix_ms;
 use crate::deploys::records::Record as _;
-use crate::deploys::{DeployError, Deploys, Requester, Written, now_ms};
+use crate::deploys::{DeployError, Deploys, Requester, RolloutWait, Written, now_ms};
 
 /// How long after its decision a rollback is confirmed again, in case the response was lost. Flagger
 /// acts on the first confirmation, so a later request belongs to a new rollout of the revision.
@@ -95,7 +95,9 @@ impl Deploys {
         }
         let (deploy, _) = self.record(requester, marker).await?;
         (request.key, request.deploy) = (Some(rollout.gate_key), Some(deploy.id));
-        let (gate, written) = self.start_gate(requester, request, None).await?;
+        let (gate, written) = self
+            .start_gate(requester, request, RolloutWait::default())
+            .await?;
         Ok(with_gate(response(written, Some(deploy)), gate))
     }
 

@@ -49,6 +49,14 @@ impl Watch {
         }
     }
 
+    /// Reports that the caller has finished the rollout, and records its result only after the gate.
+    /// The gate then judges the server at once, whatever version it reports.
+    pub fn set_rollout_finished(&mut self) {
+        self.set_deployer(true);
+        self.handle_blocked_caller();
+        self.core.former_versions = FormerVersions::default();
+    }
+
     /// Makes the gate inconclusive if it still waits for its deploy this long after its start.
     pub fn set_deploy_timeout(&mut self, timeout: Duration) {
         self.deploy_deadline = Some(unix_ms(self.gate.started_at).saturating_add(ms(timeout)));

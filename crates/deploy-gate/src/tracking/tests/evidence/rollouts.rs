@@ -90,6 +90,29 @@ fn a_server_whose_version_never_changes_is_judged_at_once() {
 }
 
 #[test]
+fn a_gate_that_follows_the_rollout_judges_a_server_with_a_former_version_at_once() {
+    for earlier in [
+        &[("2", Succeeded)][..],
+        &[("2", Succeeded), ("2-1-gbbb", Failed)],
+    ] {
+        for (is_dead, decision) in [(false, Promote), (true, Rollback)] {
+            let mut run = after(earlier, "2");
+            run.watch.set_rollout_finished();
+            run.restart(0);
+
+            let gate = run.run(PAIR, 0..47, |_, _| fails(is_dead));
+            assert_eq!(gate.decision, decision, "{}", gate.why);
+            assert_eq!(
+                gate.why.contains("did not confirm"),
+                !is_dead,
+                "{}",
+                gate.why
+            );
+        }
+    }
+}
+
+#[test]
 fn the_result_of_the_deploy_overrules_the_servers_version() {
     let mut run = after(&[("2", Succeeded)], "2");
     run.run(PAIR, 0..70, |_, _| Outcome::Ok);
