@@ -34,6 +34,15 @@ use recorder::Recorder;
 /// the fingerprints are equal.
 #[must_use]
 pub fn diff(old: &Surface, new: &Surface) -> Drift {
+    diff_without(old, new, |_| false)
+}
+
+/// Like [`diff`], without the tools whose names `is_ignored` selects. They use up no limit.
+pub(crate) fn diff_without(
+    old: &Surface,
+    new: &Surface,
+    is_ignored: impl Fn(&str) -> bool,
+) -> Drift {
     let mut recorder = Recorder::default();
     if old.instructions() != new.instructions() {
         recorder.at("instructions", |recorder| {
@@ -46,6 +55,7 @@ pub fn diff(old: &Surface, new: &Surface) -> Drift {
     let mut names: Vec<&str> = before.keys().chain(after.keys()).copied().collect();
     names.sort_unstable();
     names.dedup();
+    names.retain(|name| !is_ignored(name));
     for name in names {
         recorder.start_tool(name);
         match (before.get(name), after.get(name)) {

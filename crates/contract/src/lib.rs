@@ -35,8 +35,14 @@ mod tracker;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::review::identity::{change_id, change_id_without};
-    pub use crate::review::{add_growth, diff_with_findings, review, rule_id, with_requirements};
-    pub use crate::tracker::{breaking_since, earlier_breaking_list, restart_breaking};
+    pub use crate::review::{
+        add_growth, diff_with_findings, diff_with_findings_without, review, rule_id,
+        with_requirements,
+    };
+    pub use crate::tracker::{
+        SAMPLE_INTERVAL_MS, breaking_since, earlier_breaking_list, is_sampled, restart_breaking,
+        sample_of, set_sampled,
+    };
 }
 
 pub use compression::{Unpackable, digest_of, fingerprint_of};

@@ -120,7 +120,18 @@ fn oversize(tokens: u32, options: &MonitorOptions) -> Option<ToolFinding> {
 /// names its clients, the findings of other applications do not count.
 #[must_use]
 pub fn diff_with_findings(old: &Surface, new: &Surface, options: &MonitorOptions) -> Drift {
-    let mut drift = crate::diff(old, new);
+    diff_with_findings_without(old, new, options, |_| false)
+}
+
+/// Like [`diff_with_findings`], without the tools whose names `is_ignored` selects.
+#[must_use]
+pub fn diff_with_findings_without(
+    old: &Surface,
+    new: &Surface,
+    options: &MonitorOptions,
+    is_ignored: impl Fn(&str) -> bool,
+) -> Drift {
+    let mut drift = crate::diff::diff_without(old, new, &is_ignored);
     for rule in RULES.iter().rev().filter(|it| it.is_breaking(options)) {
         // A pointer changes when a schema is rearranged, so places are only counted for each tool.
         let text = |detail: &str| (rule.id == HIDDEN_TEXT).then(|| detail.to_owned());
@@ -132,6 +143,7 @@ pub fn diff_with_findings(old: &Surface, new: &Surface, options: &MonitorOptions
             rule,
             new,
             &mut |tool, pointer, detail| match known.get_mut(&(tool, text(&detail))) {
+                _ if tool.is_some_and(&is_ignored) => {}
                 Some(count @ 1..) => *count -= 1,
                 Some(0) | None => add_breaking(
                     &mut drift,

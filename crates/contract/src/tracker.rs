@@ -5,6 +5,7 @@
 //! [`Standing`] is a stored format, so the names of its serialized fields must not change.
 
 mod pin;
+mod samples;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::MAX_SIGHTINGS;
 pub use pin::{NotPinned, Pinned};
+pub use samples::{SAMPLE_INTERVAL_MS, is_sampled, sample_of, set_sampled};
 pub use versions::Known;
 
 /// The tool list that one agent last observed.
@@ -66,6 +68,10 @@ pub struct Standing {
     assigned: Option<Box<[String]>>,
     /// The recently seen tool lists, oldest first.
     known: Vec<Known>,
+    /// The fingerprint of each agent's latest list that has a stored copy, unless that is the pin.
+    /// `None` unless the monitor ignores tools.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    samples: Option<BTreeMap<String, String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     drift_since_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -101,6 +101,35 @@ async fn each_member_ignores_a_tool_change_for_itself() {
 }
 
 #[tokio::test]
+async fn many_ignored_tools_hide_no_other_change() {
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let tool = |name: String| json!({ "name": name, "inputSchema": { "type": "object" } });
+    let names = (0..300).map(|number| format!("beta_{number}"));
+    let tools = names
+        .chain(["fetch", "search"].map(str::to_owned))
+        .map(tool);
+    server.script(|script| script.tools = Some(tools.collect()));
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let spec = json!({ "url": server.url(), "interval": "10s", "ignore_tools": ["beta_*"] });
+    assert_eq!(coordinator.put("docs", &spec).await.status, 201);
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    browser
+        .until("/ui/monitors/docs?tab=tools", "302 approved tools")
+        .await;
+
+    server.script(|script| script.tools = Some(vec![tool("fetch".to_owned())]));
+    browser
+        .until("/ui/incidents", "has a breaking change to the tool search")
+        .await;
+    let incident = read(&coordinator, "incidents/1").await;
+    assert!(
+        !incident.to_string().contains("more changes"),
+        "{incident:#}"
+    );
+}
+
+#[tokio::test]
 async fn a_monitor_from_a_file_gets_the_line_to_add() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_owned();

@@ -285,3 +285,32 @@ fn a_dotted_name_is_a_breaking_change_only_for_openai() {
         );
     }
 }
+
+#[test]
+fn ignored_tools_use_up_no_limit() {
+    let tools = |parameter: Value| {
+        let names = (0..300).map(|number| format!("beta_{number}"));
+        let names = names.chain(["search".to_owned()]);
+        list(&Vec::from_iter(names.map(|name| tool(&name, &parameter))))
+    };
+    // An array without `items` is also a finding.
+    let (old, new) = (
+        tools(json!({ "type": "string" })),
+        tools(json!({ "type": "array" })),
+    );
+    let options = MonitorOptions::default();
+
+    let drift = diff_with_findings_without(&old, &new, &options, |name| name != "search");
+    assert!(drift.breaking > 0);
+    assert_eq!(drift.changes.len(), drift.breaking as usize);
+    assert!(
+        drift
+            .changes
+            .iter()
+            .all(|change| change.tool.as_deref() == Some("search"))
+    );
+    assert_eq!(
+        diff_with_findings_without(&old, &new, &options, |_| true),
+        Drift::default()
+    );
+}

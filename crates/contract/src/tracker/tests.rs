@@ -286,6 +286,26 @@ fn constantly_changing_list_retains_its_last_classification() {
 }
 
 #[test]
+fn each_agents_latest_copy_outlasts_lists_without_one() {
+    let mut state = Standing::default();
+    set_sampled(&mut state, true);
+    for number in 0..40 {
+        for (agent, last_upload) in [("eu-1", 3), ("us-1", 5)] {
+            let list = format!("{agent} {number}");
+            see(&mut state, agent, &list, number);
+            if number <= last_upload {
+                store(&mut state, &list, 10);
+            }
+        }
+    }
+
+    let samples =
+        ["eu-1", "us-1", "ap-1"].map(|agent| &sample_of(&state, agent).unwrap().fingerprint);
+    assert_eq!(samples, ["eu-1 3", "us-1 5", "us-1 5"]);
+    assert_eq!(state.known().len(), MAX_KNOWN);
+}
+
+#[test]
 fn unclassified_lists_are_requested_first() {
     let mut state = Standing::default();
     for agent in ["ap-1", "eu-1"] {

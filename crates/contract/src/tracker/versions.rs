@@ -82,16 +82,28 @@ impl Standing {
         self.revision += 1;
     }
 
-    /// Evicts tool lists until the count and size limits are met. Lists that no agent currently
-    /// sees are evicted first, oldest first. The pinned list is never evicted.
+    /// Evicts tool lists until the count and size limits are met. The oldest goes first, but
+    /// agents' samples, then the lists that agents see, and then the latest sample stay longest.
+    /// The pinned list is never evicted.
     pub(super) fn evict(&mut self) {
+        self.update_samples();
+
         let stored_bytes =
             |known: &[Known]| known.iter().map(|known| known.held_bytes).sum::<usize>();
         while self.known.len() > MAX_KNOWN || stored_bytes(&self.known) > MAX_HELD_BYTES {
             let pin = self.pin().map(|pin| pin.fingerprint.clone());
             let others = self.known.iter().enumerate();
             let others = others.filter(|(_, known)| Some(&known.fingerprint) != pin.as_ref());
-            let next = others.min_by_key(|(at, known)| (self.is_seen(&known.fingerprint), *at));
+            let latest = self.latest_sample();
+            let next = others.min_by_key(|(at, known)| {
+                let list = &known.fingerprint;
+                (
+                    Some(*known) == latest,
+                    self.is_seen(list),
+                    self.is_sample(list),
+                    *at,
+                )
+            });
             let Some((at, _)) = next else {
                 return; // Only the pinned list remains.
             };
@@ -143,6 +155,9 @@ impl Standing {
     }
 
     pub(super) fn clear_classes(&mut self) {
+        if let Some(samples) = &mut self.samples {
+            samples.clear();
+        }
         for known in &mut self.known {
             known.class = None;
         }

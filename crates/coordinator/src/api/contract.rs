@@ -25,7 +25,7 @@ use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem};
 use super::query::{Parameter, Query, QueryRule, QuerySpec};
 use crate::incidents::ActionError;
-use crate::monitors::contracts::{self, ApprovalError};
+use crate::monitors::contracts::{self, ApprovalError, Comparison};
 use crate::state::AppState;
 
 /// Extracts the `{id}` and `{fingerprint}` path parameters.
@@ -181,8 +181,8 @@ async fn identical_changes(
         .await?
         .ok_or(ApprovalError::NotWatched)?;
     // A monitor that requires other clients can have a breaking change that the user has not seen.
-    let summary = |(id, drift): (String, Option<model::contract::Drift>)| {
-        (id, drift.map_or(0, |it| it.breaking))
+    let summary = |(id, comparison): (String, Option<Comparison>)| {
+        (id, comparison.map_or(0, |found| found.drift.breaking))
     };
     let (change, breaking) = summary(contracts.change(id, &own, fingerprint).await?);
     // Try the approval on this copy, so that a rejected request changes no monitor.

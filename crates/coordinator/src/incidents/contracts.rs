@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alerting::internal::{ToolChange, ToolList};
+use contract::internal::{SAMPLE_INTERVAL_MS, sample_of};
 use incident::Ms;
 use model::contract::{ChangeClass, Drift};
 use model::{MonitorId, MonitorOptions};
 
 use super::Incidents;
+use crate::base::clock::unix_ms;
 use crate::status::detail::DetailRequest;
 
 /// How long a description is used before the tool lists are compared again.
@@ -19,6 +21,8 @@ const REFRESH_INTERVAL: Ms = 20_000;
 const MAX_LOOKUPS: usize = 32;
 /// How long a scan waits for all replicas, because the timers of incidents wait with it.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
+/// How many turns of a sample may fail before the previous one no longer stands in for newer lists.
+const SPARE_TURNS: Ms = 2;
 
 /// The changes of one monitor, in words.
 #[derive(Debug)]
@@ -56,6 +60,32 @@ fn approval(tracked: &contract::Standing) -> Option<ToolList> {
         .chunk_by(|left, right| left.fingerprint == right.fingerprint);
     let pin = runs.next_back()?.first()?;
     Some(ToolList::Approved(pin.actor.clone()?, pin.at_ms))
+}
+
+/// Returns the stored list that stands in for the one that `group` sees, if that has no copy yet.
+///
+/// An ignored tool can differ in every listing, and only a few of those lists are uploaded. Without
+/// a recent sample, the unknown change warns.
+fn sample_for<'a>(
+    tracked: &'a contract::Standing,
+    group: &contract::Group<'_>,
+    options: &MonitorOptions,
+    now: Ms,
+) -> Option<&'a str> {
+    let newest = tracked.entry(group.fingerprint?);
+    let awaits_copy = newest.is_none_or(|known| known.is_sendable && known.held_bytes == 0);
+    if !awaits_copy || options.ignore_tools.is_empty() {
+        return None;
+    }
+
+    let (agent, _) = group.agents.first()?;
+    let sample = sample_of(tracked, agent)?;
+    // The server has undone a change from before the present drift.
+    let is_current = sample.fingerprint == tracked.pin()?.fingerprint
+        || sample.first_seen_ms >= tracked.drift_since_ms()?;
+    let turns = tracked.groups().len() as Ms + SPARE_TURNS;
+    let is_recent = now <= sample.first_seen_ms + turns * SAMPLE_INTERVAL_MS;
+    (is_current && is_recent).then_some(&sample.fingerprint)
 }
 
 impl Incidents {
@@ -214,26 +244,92 @@ impl Incidents {
         });
 
         let warns = |drift: &Drift| drift.total() > drift.cosmetic;
+        let pin = tracked.pin().map_or("", |pin| &pin.fingerprint);
         let mut list = None;
         for group in changed {
-            let seen = group.fingerprint.unwrap_or_default();
-            let (id, drift) = self
+            let sample = sample_for(tracked, &group, options, unix_ms(telemetry::clock::wall()));
+            let seen = sample.or(group.fingerprint).unwrap_or_default();
+            let (id, comparison) = self
                 .sources
                 .contracts
                 .change(name, tracked, seen)
                 .await
                 .ok()?;
-            let would_warn = list.is_some() || drift.as_ref().is_some_and(warns);
-            let rest = drift.map(|drift| options.without_ignored_tools(drift));
+
+            let would_warn = list.is_some()
+                || sample.is_some()
+                || comparison.as_ref().is_some_and(|found| warns(&found.drift));
+            let rest = comparison.map(|found| found.unignored);
             if !would_warn || rest.as_ref().is_none_or(warns) {
                 let server = |fingerprint: &str| tracked.entry(fingerprint)?.seen.server.as_ref();
-                let old = tracked.pin().and_then(|pin| server(&pin.fingerprint));
-                let change = ToolChange::new(id, rest.as_ref()).with_versions(old, server(seen));
+                let change =
+                    ToolChange::new(id, rest.as_ref()).with_versions(server(pin), server(seen));
                 return Some(ToolList::Changed(change));
             }
             // Another agent may see a list with further changes.
             list = Some(ToolList::Ignored);
         }
         list
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use contract::{Known, Seen, Sighting, Standing};
+    use incident::MINUTE;
+
+    use super::*;
+
+    fn see(tracked: &mut Standing, list: &str, minute: Ms, has_copy: bool) {
+        let at_ms = minute * MINUTE;
+        let known = Known {
+            fingerprint: list.to_owned(),
+            tools: 1,
+            first_seen_ms: at_ms,
+            seen: Seen::default(),
+            is_sendable: true,
+            held_bytes: usize::from(has_copy),
+            class: None,
+        };
+        let sighting = Sighting {
+            fingerprint: Some(list.to_owned()),
+            unfit: None,
+            region: "eu".to_owned(),
+            credential: String::new(),
+            generation: 1,
+            at_ms,
+            since_ms: at_ms,
+            judged: None,
+            is_live: true,
+        };
+        tracked.handle_sighting("eu-1", sighting, Some(known), at_ms);
+    }
+
+    fn sample_at<'a>(
+        tracked: &'a Standing,
+        options: &MonitorOptions,
+        minute: Ms,
+    ) -> Option<&'a str> {
+        sample_for(tracked, &tracked.groups()[0], options, minute * MINUTE)
+    }
+
+    #[test]
+    fn only_a_recent_sample_of_the_present_drift_stands_in() {
+        let mut options = MonitorOptions::default();
+        options.ignore_tools.push("beta_*".to_owned());
+        let mut tracked = Standing::default();
+        contract::internal::set_sampled(&mut tracked, true);
+        see(&mut tracked, "pin", 0, true);
+        see(&mut tracked, "sample", 60, true);
+        assert_eq!(sample_at(&tracked, &options, 60), None);
+
+        see(&mut tracked, "newest", 61, false);
+        assert_eq!(sample_at(&tracked, &options, 75), Some("sample"));
+        assert_eq!(sample_at(&tracked, &options, 76), None);
+        assert_eq!(sample_at(&tracked, &MonitorOptions::default(), 61), None);
+
+        see(&mut tracked, "pin", 62, true);
+        see(&mut tracked, "later", 63, false);
+        assert_eq!(sample_at(&tracked, &options, 63), None);
     }
 }

@@ -13,6 +13,7 @@ mod storage;
 use std::sync::Arc;
 use std::time::Duration;
 
+use contract::internal::{is_sampled, set_sampled};
 use contract::{Lock, NotPinned, Surface};
 use futures_util::future::BoxFuture;
 use model::contract::ChangeClass;
@@ -28,7 +29,7 @@ use crate::fleet::requests::{Request, Requests};
 use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MonitorStates, ReceivedToolList, ToolListSource};
 use crate::status::reader::Unavailable;
-pub(crate) use cache::ComparisonCache;
+pub(crate) use cache::{Comparison, ComparisonCache};
 use reviewer::Reviewer;
 use storage::NewToolList;
 use storage::delete;
@@ -260,6 +261,11 @@ impl Contracts {
                     .is_none_or(|known| known.held_bytes == 0)
         }) {
             self.store_pinned_tool_list(&id).await?;
+        }
+        let needs_samples = !reviewer.options(monitor).await?.ignore_tools.is_empty();
+        if needs_samples != is_sampled(&contract_state) {
+            self.states
+                .change_contract(monitor, |tracked| set_sampled(tracked, needs_samples));
         }
         reviewer.update(monitor).await?;
         self.compare_with_pin(monitor).await?;

@@ -1,5 +1,5 @@
-//! An LRU cache of tool list comparisons. A comparison depends only on the two fingerprints and
-//! the required clients, so entries never become stale and all monitors can share them.
+//! An LRU cache of tool list comparisons. A comparison depends only on the two fingerprints, the
+//! required clients and the ignored tools, so entries never become stale and all monitors can share them.
 
 use std::collections::VecDeque;
 
@@ -10,10 +10,12 @@ use parking_lot::Mutex;
 const MAX_ENTRIES: usize = 64;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     /// See [`contract::internal::change_id`].
-    pub(super) id: String,
-    pub(super) drift: Drift,
+    pub(crate) id: String,
+    pub(crate) drift: Drift,
+    /// The changes without those of the monitor's `ignore_tools`.
+    pub(crate) unignored: Drift,
 }
 
 /// Cached comparisons with their keys, most recently used first.

@@ -1,9 +1,11 @@
 //! Compares stored tool lists for a monitor.
 
-use contract::Standing;
 use contract::internal::{
-    change_id_without, diff_with_findings, earlier_breaking_list, restart_breaking,
+    change_id_without, diff_with_findings, diff_with_findings_without, earlier_breaking_list,
+    restart_breaking,
 };
+use contract::{Standing, Surface};
+use model::MonitorOptions;
 use model::contract::{ChangeClass, Drift};
 use store::StoreError;
 
@@ -28,14 +30,14 @@ impl Contracts {
         monitor: &str,
         tracked: &Standing,
         seen: &str,
-    ) -> Result<(String, Option<Drift>), StoreError> {
+    ) -> Result<(String, Option<Comparison>), StoreError> {
         let pin = tracked.pin().map_or("", |it| &it.fingerprint);
         let is_stored = |list: &str| tracked.entry(list).is_some_and(|it| it.held_bytes > 0);
         if is_stored(pin)
             && is_stored(seen)
-            && let Some(it) = self.comparison(monitor, pin, seen).await?
+            && let Some(comparison) = self.comparison(monitor, pin, seen).await?
         {
-            return Ok((it.id, Some(it.drift)));
+            return Ok((comparison.id.clone(), Some(comparison)));
         }
         Ok((format!("{pin} {seen}"), None))
     }
@@ -75,14 +77,14 @@ impl Contracts {
         old: &str,
         new: &str,
     ) -> Result<Option<Comparison>, StoreError> {
-        let Some(Comparison { id, drift }) = self.compare_lists(monitor, old, new).await? else {
+        let Some(mut comparison) = self.compare_lists(monitor, old, new).await? else {
             return Ok(None);
         };
-        let drift = self
-            .reviewer()
-            .with_growth(monitor, old, new, drift)
+        let drifts = [&mut comparison.drift, &mut comparison.unignored];
+        self.reviewer()
+            .add_growth(monitor, old, new, drifts)
             .await?;
-        Ok(Some(Comparison { id, drift }))
+        Ok(Some(comparison))
     }
 
     /// Returns the changes that are the same for every monitor that requires the same clients and ignores the same tools.
@@ -110,15 +112,28 @@ impl Contracts {
             lists.push(surface);
         }
         let compared = tokio::task::spawn_blocking(move || match &lists[..] {
-            [old, new] => Some(Comparison {
-                id: change_id_without(old, new, |tool| options.ignores_tool(tool)),
-                drift: diff_with_findings(old, new, &options),
-            }),
+            [old, new] => Some(compare(old, new, &options)),
             _ => None,
         });
         let found = compared
             .await
             .map_err(|error| StoreError::Io(error.to_string()))?;
         Ok(found.inspect(|it| self.comparisons.insert(key, it.clone())))
+    }
+}
+
+fn compare(old: &Surface, new: &Surface, options: &MonitorOptions) -> Comparison {
+    let is_ignored = |tool: &str| options.ignores_tool(tool);
+    let drift = diff_with_findings(old, new, options);
+    let unignored = if options.ignore_tools.is_empty() {
+        drift.clone()
+    } else {
+        diff_with_findings_without(old, new, options, is_ignored)
+    };
+
+    Comparison {
+        id: change_id_without(old, new, is_ignored),
+        drift,
+        unignored,
     }
 }

@@ -124,25 +124,23 @@ impl<'a> Reviewer<'a> {
     }
 
     /// Adds a change if the list has outgrown the monitor's limit.
-    pub(super) async fn with_growth(
+    pub(super) async fn add_growth(
         &self,
         monitor: &str,
         old: &str,
         new: &str,
-        mut drift: Drift,
-    ) -> Result<Drift, StoreError> {
+        drifts: [&mut Drift; 2],
+    ) -> Result<(), StoreError> {
         if let (Some(old), Some(new)) = (
             self.of_list(monitor, old).await?,
             self.of_list(monitor, new).await?,
         ) {
-            add_growth(
-                &mut drift,
-                old.tokens,
-                new.tokens,
-                &self.options(monitor).await?,
-            );
+            let options = self.options(monitor).await?;
+            for drift in drifts {
+                add_growth(drift, old.tokens, new.tokens, &options);
+            }
         }
-        Ok(drift)
+        Ok(())
     }
 
     /// Reads the store, because only the leader has the options in memory.

@@ -41,6 +41,10 @@ pub(super) struct Contract {
     pub(super) reviews: Box<[Arc<ToolReview>]>,
     /// The times of the tool list requests in the last hour.
     requests: VecDeque<Ms>,
+    /// The number of all requests, with which agents and lists take turns.
+    request_count: usize,
+    /// Whether the list of the last request has arrived.
+    is_answered: bool,
     /// The fingerprint and agent of the last request, until the list arrives.
     awaited: Option<(String, String)>,
     /// The time and revision of the last write to the store.

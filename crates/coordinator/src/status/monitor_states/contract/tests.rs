@@ -307,6 +307,35 @@ fn tool_list_requests_are_limited_per_hour() {
 }
 
 #[test]
+fn lists_that_change_in_every_probe_are_sampled_from_each_agent_every_five_minutes() {
+    let mut fixture = fixture();
+    fixture.states.change_contract("docs", |standing| {
+        contract::internal::set_sampled(standing, true)
+    });
+    let mut requests = Vec::new();
+    // Each report of an agent takes 5 s.
+    for second in (0..3 * 3600).step_by(10) {
+        let list = |agent: &str| surface(&format!("{agent} {second}"));
+        for agent in ["eu-1", "eu-2"] {
+            fixture.sees(agent, &record(&list(agent))).unwrap();
+        }
+        if let Some((_, agent)) = fixture.states.next_tool_list_request("docs", fixture.now) {
+            fixture.hold(&list(&agent));
+            fixture.states.tool_list_received("docs");
+            requests.push((second, agent));
+        }
+    }
+
+    assert!(requests.len() <= 4 * MAX_REQUESTS_PER_HOUR, "{requests:?}");
+    for pair in requests[MAX_REQUESTS_PER_HOUR..].windows(2) {
+        assert!(
+            pair[1].0 - pair[0].0 <= 300 && pair[0].1 != pair[1].1,
+            "{requests:?}"
+        );
+    }
+}
+
+#[test]
 fn severe_change_degrades_outcomes_of_agents_that_see_it() {
     let mut fixture = fixture();
     let (kind, mean) = (surface("kind"), surface("mean"));

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use contract::internal::{SAMPLE_INTERVAL_MS, is_sampled};
 use rpc::convert::{self, ConvertError};
 use rpc::{limits, v1};
 use verdict::Ms;
@@ -14,8 +15,8 @@ use crate::status::monitor_states::MonitorStates;
 const MAX_PARTS: usize = limits::MAX_SURFACE_BYTES.div_ceil(limits::SURFACE_PART_BYTES);
 /// Minimum time between two unanswered tool list requests for one monitor.
 const REQUEST_INTERVAL_MS: Ms = 60_000;
-/// Maximum number of tool list requests per monitor and hour. This prevents a flood of uploads when
-/// a server returns a different list to every client.
+/// Number of tool list requests per monitor and hour beyond which there are only samples. This
+/// prevents a flood of uploads when a server returns a different list to every client.
 pub(super) const MAX_REQUESTS_PER_HOUR: usize = 12;
 const HOUR_MS: Ms = 3_600_000;
 /// Maximum number of uploads in progress. At the limit, the oldest is evicted and requested again
@@ -145,19 +146,30 @@ impl MonitorStates {
             .pop_front_if(|first| *first + HOUR_MS <= at)
             .is_some()
         {}
-        if requests.len() >= MAX_REQUESTS_PER_HOUR
-            || requests
-                .back()
-                .is_some_and(|last| *last + REQUEST_INTERVAL_MS > at)
-        {
+
+        let pause = if requests.len() >= MAX_REQUESTS_PER_HOUR {
+            is_sampled(&contract.standing).then_some(SAMPLE_INTERVAL_MS)?
+        } else if contract.is_answered {
+            0
+        } else {
+            REQUEST_INTERVAL_MS
+        };
+        if requests.back().is_some_and(|last| *last + pause > at) {
             return None;
         }
+
+        // When requests become scarce, lists take turns, because each region may have its own.
         let wanted = contract.standing.wanted();
-        let (fingerprint, agents) = wanted.first()?;
+        let is_scarce = 2 * requests.len() > MAX_REQUESTS_PER_HOUR;
+        let turn = if is_scarce { contract.request_count } else { 0 };
+        let (fingerprint, agents) = wanted.get(turn % wanted.len().max(1))?;
         // Rotate through the agents, in case one of them does not respond.
         let agent = agents.get(requests.len() % agents.len().max(1))?;
         let ask = ((*fingerprint).to_owned(), (*agent).to_owned());
+
         requests.push_back(at);
+        contract.request_count = contract.request_count.wrapping_add(1);
+        contract.is_answered = false;
         contract.awaited = Some(ask.clone());
         Some(ask)
     }
@@ -165,10 +177,8 @@ impl MonitorStates {
     /// Records that a requested list has arrived, which allows the next request at once.
     pub(crate) fn tool_list_received(&self, monitor: &str) {
         let mut state = self.lock();
-        if let Some(entry) = state.monitors.get_mut(monitor)
-            && let Some(last) = entry.contract.requests.back_mut()
-        {
-            *last = last.saturating_sub(REQUEST_INTERVAL_MS);
+        if let Some(entry) = state.monitors.get_mut(monitor) {
+            entry.contract.is_answered = true;
         }
     }
 
