@@ -36,11 +36,23 @@ pub struct IncidentDetail {
     /// The facts about the members of an incident about availability, by monitor. Members from earlier releases have none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub facts: crate::member_facts::FactsByMonitor,
+    /// Present instead of `deliveries` if there are some, and the incident includes monitors that
+    /// the API key may not see.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hidden_deliveries: Option<HiddenDeliveries>,
     /// The sorted monitors of each timeline entry that a user wrote for only some members, by the
     /// entry's position. Only the notifier reads this, and it is not part of the stable API.
     #[doc(hidden)]
     #[serde(skip)]
     pub audiences: BTreeMap<usize, Vec<String>>,
+}
+
+/// What a restricted key learns about the deliveries of an incident that it shares with others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct HiddenDeliveries {
+    /// When a channel first accepted a message about the incident. Null if none has.
+    pub delivered_at: Option<Time>,
 }
 
 /// A mark that removes an ended incident and its downtime from status pages.
@@ -74,6 +86,7 @@ impl From<Incident> for IncidentDetail {
             trace: None,
             false_alarm: None,
             facts: BTreeMap::new(),
+            hidden_deliveries: None,
             audiences: BTreeMap::new(),
         }
     }

@@ -9,6 +9,7 @@ mod causes;
 mod conditions;
 mod contracts;
 mod counts;
+mod deliveries;
 mod facts;
 mod failures;
 mod false_alarms;
@@ -28,9 +29,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use alerting::internal::{Tracker, UnreadableRow};
-use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::failures::IncidentDetail;
-use api_types::incidents::{Incident, IncidentDelivery, TimelineEntry, TimelineEvent};
+use api_types::incidents::Incident;
 use incident::Write;
 use incident::internal::Engine;
 use model::{Monitor, MonitorId};
@@ -245,62 +245,6 @@ impl Incidents {
             (named.sync, named.health) = (deploy.sync, deploy.health);
         }
         Ok(())
-    }
-
-    /// Returns the deliveries of an incident that a reader may see. `monitors` are those to which
-    /// the reader's key is restricted.
-    ///
-    /// A restricted key has no access to channels. It sees where an incident of only its own monitors
-    /// was sent, so that it can run a drill, but not what the receivers answered.
-    pub(crate) async fn deliveries(
-        &self,
-        id: u64,
-        monitors: Option<&BTreeSet<String>>,
-    ) -> Result<Vec<Delivery>, StoreError> {
-        let mut deliveries = self.sources.notifier.deliveries(id).await?;
-        if let Some(allowed) = monitors {
-            let members = self.get(id).await?.map(|incident| incident.monitors);
-            let is_own = members.is_some_and(|names| names.iter().all(|it| allowed.contains(it)));
-            deliveries.retain(|_| is_own);
-            for delivery in &mut deliveries {
-                delivery.detail = None;
-            }
-        }
-        Ok(deliveries)
-    }
-
-    /// Lists an incident's [deliveries](Self::deliveries), and adds the successful ones to its
-    /// timeline.
-    pub(crate) async fn with_deliveries(
-        &self,
-        mut incident: Incident,
-        monitors: Option<&BTreeSet<String>>,
-    ) -> Result<Incident, StoreError> {
-        for delivery in self.deliveries(incident.id, monitors).await? {
-            let is_delivered = delivery.state == DeliveryState::Delivered;
-            let delivered_at = delivery.finished_at.filter(|_| is_delivered);
-            incident
-                .timeline
-                .extend(delivered_at.map(|at| TimelineEntry {
-                    at,
-                    event: TimelineEvent::Delivery.into(),
-                    text: format!("Sent {} to {}", delivery.event, delivery.channel),
-                    monitor: None,
-                    verdict: None,
-                    actor: None,
-                    public: false,
-                }));
-            incident.deliveries.push(IncidentDelivery {
-                id: delivery.id,
-                channel: delivery.channel,
-                event: delivery.event,
-                state: delivery.state.to_string(),
-                delivered_at,
-                error: delivery.detail.filter(|_| !is_delivered),
-            });
-        }
-        incident.timeline.sort_by_key(|entry| entry.at);
-        Ok(incident)
     }
 
     /// Returns the values of the metrics.

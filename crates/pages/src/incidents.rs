@@ -9,7 +9,7 @@ use api_types::Time;
 use api_types::contract::Contract;
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::deploys::Deploy;
-use api_types::failures::{FalseAlarm, IncidentFailure};
+use api_types::failures::{FalseAlarm, HiddenDeliveries, IncidentFailure};
 use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentState, MemberState, TimelineEntry, TimelineEvent,
@@ -85,6 +85,8 @@ pub struct IncidentDetailPage<'a> {
     pub ignorable: &'a BTreeMap<String, WarningKind>,
     /// The monitors that need a person to log in again.
     pub ended_logins: &'a [&'a str],
+    /// A summary of the deliveries, if the reader may not see them.
+    pub hidden_deliveries: Option<HiddenDeliveries>,
 }
 
 /// Lets both pages use one template.
@@ -97,6 +99,10 @@ impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
 }
 
 impl IncidentDetailPage<'_> {
+    const fn hidden(&self) -> Option<HiddenDeliveries> {
+        self.hidden_deliveries
+    }
+
     fn ignorable_kind(&self, member: &IncidentMember) -> Option<&WarningKind> {
         self.ignorable.get(&member.monitor)
     }
@@ -199,6 +205,11 @@ fn repeats_failure(
 }
 
 impl IncidentPage<'_> {
+    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
+    const fn hidden(&self) -> Option<HiddenDeliveries> {
+        None
+    }
+
     #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
     const fn ignorable_kind(&self, _: &IncidentMember) -> Option<&WarningKind> {
         None

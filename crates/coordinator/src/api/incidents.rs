@@ -118,6 +118,7 @@ pub(super) async fn show(
     let incident = incidents.with_deliveries(incident, monitors).await?;
     let mut detail = incidents.with_failures(incident).await?;
     detail.facts = facts;
+    detail.hidden_deliveries = incidents.hidden_deliveries(id, monitors).await?;
     detail.false_alarm = incidents.false_alarm(&detail.incident).await?;
     let deploys = &state.features.deploys;
     detail.gitops = deploys.gitops_states(&detail.incident.monitors).await?;

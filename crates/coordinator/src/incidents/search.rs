@@ -95,7 +95,7 @@ impl Incidents {
                 found.push(RoutedIncident {
                     member,
                     deliveries: self.deliveries(incident.id, None).await?,
-                    shows_channels: !self.deliveries(incident.id, allowed).await?.is_empty(),
+                    shows_channels: self.shows_deliveries(incident.id, allowed).await?,
                     unrouted_until: record.header.unrouted_until(),
                     incident,
                 });

@@ -129,6 +129,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         ended_logins: &ended_logins(&visit, &incident, &detail.facts),
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
+        hidden_deliveries: detail.hidden_deliveries,
         next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),
     })
 }

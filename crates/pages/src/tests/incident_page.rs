@@ -22,6 +22,7 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
     IncidentDetailPage {
         ignorable: &Default::default(),
         ended_logins: &[],
+        hidden_deliveries: None,
         page,
         contract: None,
         failures,

@@ -111,7 +111,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         ("Evidence", prose(&incident.summary)),
         ("Change", prose(incident.relevant_change())),
         ("GitOps", gitops(detail)),
-        ("Notified", notified(incident)),
+        ("Notified", notified(detail)),
         ("Regions", join(&incident.regions, ", ")),
         ("Since", seconds(incident.since)),
         ("Owner", distinct(|member| member.owner.as_ref())),
@@ -177,9 +177,21 @@ fn gitops(detail: &IncidentDetail) -> String {
 }
 
 /// Returns when each channel first received a message, in UTC, or why it has not.
-fn notified(incident: &Incident) -> String {
+fn notified(detail: &IncidentDetail) -> String {
+    if let Some(hidden) = detail.hidden_deliveries {
+        return hidden.delivered_at.map_or_else(
+            || "queued, but no channel has accepted it".to_owned(),
+            |at| {
+                format!(
+                    "a channel {} (this key cannot see which)",
+                    at.0.strftime("%T")
+                )
+            },
+        );
+    }
+
     let mut channels: BTreeMap<&str, (bool, String)> = BTreeMap::new();
-    for delivery in &incident.deliveries {
+    for delivery in &detail.incident.deliveries {
         let known = channels.entry(&delivery.channel).or_default();
         *known = match (delivery.delivered_at, &delivery.error) {
             _ if known.0 => continue,
