@@ -23,6 +23,7 @@ mod gates;
 mod gitops;
 mod ignored_warnings;
 mod import;
+mod incident_reading;
 mod local_agent;
 mod make_run;
 mod monitor_options;

@@ -2,12 +2,13 @@
 
 mod drill;
 mod failures;
+mod pages;
 mod render;
 
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{
-    Incident, IncidentAction, IncidentKind, IncidentList, IncidentResolution, IncidentSeverity,
-    IncidentState, NewIncident, NewNote,
+    Incident, IncidentAction, IncidentKind, IncidentResolution, IncidentSeverity, IncidentState,
+    NewIncident, NewNote,
 };
 use api_types::status_pages::ChangedIncident;
 use clap::{Args, Subcommand};
@@ -15,7 +16,7 @@ use model::Period;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::api::{Error, Options, Request, with_query};
+use crate::api::{Error, Options, Request};
 use crate::data_format::DataFormat;
 use crate::exit;
 use crate::table::{prose, text};
@@ -348,17 +349,14 @@ async fn list(args: List) -> Result<(), Error> {
         ),
         ("from", args.from.map(time)),
         ("to", args.to.map(time)),
-        ("limit", Some(args.limit.to_string())),
-        ("after", args.after.map(|id| id.to_string())),
     ];
     let params = params.into_iter();
     let params: Vec<_> = params
         .filter_map(|(name, value)| Some((name, value?)))
         .collect();
     let Client { output, api } = args.client;
-    let response = api.send(&Request::get(&with_query(PATH, &params))).await?;
-    let list: IncidentList = response.parse()?;
-    output.print(&response.parse::<Value>()?, &render::list(&list))?;
+    let (list, json) = pages::read(&api, &params, args.after, args.limit.into()).await?;
+    output.print(&json, &render::list(&list))?;
     let hint = "no incident matches; `parallax incident drill MONITOR` tests your alerting";
     output.explain_empty(list.incidents.is_empty(), hint);
     if let Some(after) = list.next_after.filter(|_| !output.is_json()) {
