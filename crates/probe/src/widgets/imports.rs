@@ -55,34 +55,37 @@ pub(super) fn specifiers(source: &[u8]) -> Vec<&str> {
     let mut found = Vec::new();
     let mut depth = 0;
     let mut is_conditional = false;
+    // Whether a static import has begun. The next string ends it.
+    let mut is_in_declaration = false;
     for (index, token) in tokens.iter().enumerate() {
+        if is_in_declaration && token.starts_with(['"', '\'']) {
+            is_in_declaration = false;
+            found.extend(static_specifier(&tokens, index));
+        }
+
         match *token {
             "{" | "(" | "[" => depth += 1,
             "}" | ")" | "]" => depth -= 1,
             _ if depth != 0 => {}
             ";" | "const" | "let" | "var" => is_conditional = false,
             "if" | "else" | "for" | "while" | "?" | "&" | "|" | ">" => is_conditional = true,
-            "import" if !tokens[..index].ends_with(&["."]) => {
-                found.extend(match &tokens[index + 1..] {
-                    // The script has a fallback.
-                    ["(", _, ")", ".", "catch", rest @ ..] if rest.contains(&"import") => None,
-                    ["(", specifier, ")", ..] if !is_conditional => literal(specifier),
-                    ["(" | ".", ..] => None,
-                    declaration => static_specifier(declaration),
-                });
-            }
+            "import" if !tokens[..index].ends_with(&["."]) => match &tokens[index + 1..] {
+                // The script has a fallback.
+                ["(", _, ")", ".", "catch", rest @ ..] if rest.contains(&"import") => {}
+                ["(", specifier, ")", ..] if !is_conditional => found.extend(literal(specifier)),
+                ["(" | ".", ..] => {}
+                _ => is_in_declaration = true,
+            },
             _ => {}
         }
     }
     found
 }
 
-/// Reads the tokens after `import`. An import with attributes is not a script, and is omitted.
-fn static_specifier<'a>(tokens: &[&'a str]) -> Option<&'a str> {
-    let index = tokens
-        .iter()
-        .position(|token| token.starts_with(['"', '\'']))?;
-    let is_specifier = index == 0 || tokens[index - 1] == "from";
+/// Reads the first string after `import`, at `index`. An import with attributes is not a script,
+/// and is omitted.
+fn static_specifier<'a>(tokens: &[&'a str], index: usize) -> Option<&'a str> {
+    let is_specifier = matches!(tokens[..index], [.., "import" | "from"]);
     if !is_specifier || tokens.get(index + 1) == Some(&"with") {
         return None;
     }
@@ -153,6 +156,10 @@ mod tests {
             (
                 "if (x) import('a'); x && import('b'); f = () => import('c')",
                 &[],
+            ),
+            (
+                "import import a from 'a'; 'b'; import { import as c } from 'c'",
+                &["a", "c"],
             ),
             ("import('a').catch(() => import('b'))", &[]),
             ("try { await import('a') } catch {} x.import('b')", &[]),
