@@ -366,10 +366,13 @@ async fn a_new_attempt_with_an_old_key_gets_a_new_gate() {
     let mut spec = get(coordinator, "monitors/docs").await["spec"].take();
     (spec["interval"], spec["accept_weak"]) = (json!("10s"), json!(true));
     assert_eq!(coordinator.put("docs", &spec).await.status, 200);
+    // A baseline without probes leaves latency untested. That test would depend on the machine's
+    // load, and need six times as many probes for each promotion.
+    let idle = json!({ "url": scene.server.url(), "paused": true });
+    assert_eq!(coordinator.put("idle", &idle).await.status, 201);
     let attempt = async |hash: &str, decision: &str| {
-        // The fixed limit keeps a busy machine from making probes slower than their baseline.
         let key = format!("{hash}-1");
-        let request = json!({ "monitor": "docs", "version": hash, "key": key, "max_p95": "20s" });
+        let request = json!({ "monitor": "docs", "version": hash, "key": key, "baseline": "idle" });
         let gate = decided(
             coordinator,
             &start(coordinator, request.clone()).await,
