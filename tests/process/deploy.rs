@@ -115,12 +115,27 @@ fn systemd_units_are_valid_and_hardened() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    for daemon in ["parallax-agent", "parallax-coordinator"] {
+    for (daemon, installed, built) in [
+        (
+            "parallax-agent",
+            "/usr/bin/parallax-agent",
+            binary("parallax-agent"),
+        ),
+        (
+            "parallax-coordinator",
+            "/usr/bin/parallax-coordinator",
+            binary("parallax-coordinator"),
+        ),
+        (
+            "parallax-backup",
+            "/usr/libexec/parallax/rotate-backups",
+            deploy("debian/rotate-backups"),
+        ),
+    ] {
         let name = format!("{daemon}.service");
         let unit = std::fs::read_to_string(deploy(&format!("systemd/{name}"))).unwrap();
-        let built = binary(daemon);
         let path = folder.path().join(&name);
-        let here = unit.replace(&format!("/usr/bin/{daemon}"), built.to_str().unwrap());
+        let here = unit.replace(installed, built.to_str().unwrap());
         assert_ne!(here, unit, "the unit does not start {daemon}");
         std::fs::write(&path, here).unwrap();
         let analyze = |args: &[&str]| {
