@@ -147,7 +147,12 @@ impl Renewer {
         self.store.commit(transaction).await.map(drop)
     }
 
-    pub(super) async fn handle_check(&mut self, (group, checked): FinishedCheck) {
+    pub(super) async fn handle_check(&mut self, (mut group, checked): FinishedCheck) {
+        if matches!(checked, Checked::Unusable) {
+            // Only the first monitor's target has moved. The others get their own turn.
+            group.truncate(1);
+        }
+
         let at = now();
         for (id, version) in group {
             let is_current =
