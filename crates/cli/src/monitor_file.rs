@@ -30,6 +30,9 @@ pub(crate) struct Definitions {
     /// The variables that the placeholders name.
     #[serde(skip)]
     variables: BTreeSet<String>,
+    /// The variables whose names fit more than one secret.
+    #[serde(skip)]
+    ambiguous: BTreeSet<String>,
 }
 
 /// The fields of one monitor, with the URL first.
@@ -104,6 +107,11 @@ impl Definitions {
         &self.variables
     }
 
+    /// Returns the variables whose names fit more than one secret.
+    pub(crate) const fn ambiguous_variables(&self) -> &BTreeSet<String> {
+        &self.ambiguous
+    }
+
     /// Returns the text of the file.
     pub(crate) fn render(&self, format: Format) -> Result<String, String> {
         match format {
@@ -126,6 +134,7 @@ impl Definitions {
             if self.variables.insert(unique.clone()) {
                 break;
             }
+            self.ambiguous.insert(name.clone());
             unique = format!("{name}_{number}");
         }
         unique
@@ -230,5 +239,9 @@ mod tests {
         }
         let names = Vec::from_iter(definitions.variables());
         assert_eq!(names, ["MONITOR_SECRET_A_B_C", "MONITOR_SECRET_A_B_C_2"]);
+        assert_eq!(
+            Vec::from_iter(definitions.ambiguous_variables()),
+            ["MONITOR_SECRET_A_B_C"]
+        );
     }
 }

@@ -82,3 +82,17 @@ async fn a_script_keeps_the_safeguards_of_0_5() {
         assert!(asks(&rig, Caller::Script, line).await, "{line}");
     }
 }
+
+#[tokio::test]
+async fn only_a_person_is_asked_before_a_label_chooses_who_gets_a_secret() {
+    let rig = Rig::start(&[]).await;
+    rig.put(json!({ "labels": { "team": "a" } })).await;
+    let line = "monitor edit --with-label team=a --header x-api-key:s3cret";
+
+    for (caller, is_asked) in [(Caller::Person, true), (Caller::Script, false)] {
+        let screen = on_terminal(&rig, caller, line).await;
+        assert_eq!(screen.contains("Send the secret"), is_asked, "{screen}");
+        let stored = rig.get("monitors/docs").await.to_string();
+        assert_eq!(stored.contains("x-api-key"), !is_asked, "{stored}");
+    }
+}

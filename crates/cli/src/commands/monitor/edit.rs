@@ -20,7 +20,7 @@ use crate::commands::editor::Session;
 use crate::data_format::DataFormat;
 use crate::monitor_file::{Definitions, Variables};
 use crate::table::text;
-use crate::{output, style};
+use crate::{output, prompt, style};
 
 /// Arguments of `parallax monitor edit`.
 #[derive(Debug, Args)]
@@ -98,6 +98,10 @@ pub(super) async fn edit(args: &EditArgs) -> Result<(), Error> {
 
 async fn edit_several(args: &EditArgs) -> Result<(), Error> {
     let names = bulk::select(&args.api, &args.monitors, &args.with_label).await?;
+    if !args.with_label.is_empty() && !args.dry_run && prompt::is_person_typing() {
+        confirm_recipients(args, &names).await?;
+    }
+
     let mut warnings = Warnings::default();
     let result = bulk::for_each(&names, args.output, async |name| {
         let edit = Edit::start(args, name).await?;
@@ -116,6 +120,32 @@ async fn edit_several(args: &EditArgs) -> Result<(), Error> {
         style::eprint("dry run: nothing was changed\n");
     }
     result
+}
+
+/// Asks before monitors that a label selects get a new secret, because any monitor's owner can set that label.
+async fn confirm_recipients(args: &EditArgs, names: &[String]) -> Result<(), Error> {
+    let mut recipients = String::new();
+    for name in names {
+        // The edit itself reports a monitor that it cannot change.
+        if let Ok(edit) = Edit::start(args, name).await
+            && let Ok((id, mut spec)) = edit.parse_options()
+            && spec
+                .secrets_mut()
+                .into_iter()
+                .any(|(_, secret)| !secret.is_hidden())
+        {
+            recipients += &format!("  {id}  {}\n", text(&spec.url));
+        }
+    }
+
+    if recipients.is_empty()
+        || prompt::confirm(&format!("{recipients}Send the secret to these URLs?"))
+    {
+        return Ok(());
+    }
+    Err(Error::Conflict(
+        "nothing was changed; name the monitors instead of --with-label".to_owned(),
+    ))
 }
 
 impl<'a> Edit<'a> {

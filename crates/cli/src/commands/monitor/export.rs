@@ -189,4 +189,15 @@ fn note_secrets(definitions: &Definitions) {
         "secrets are not exported; `apply` keeps the stored ones unless you set these variables: \
          {names}\n"
     ));
+
+    for name in definitions
+        .ambiguous_variables()
+        .iter()
+        .take(MAX_LISTED_VARIABLES)
+    {
+        style::eprint(&format!(
+            "warning: the name {name} fits several secrets, so all but the first have a number; before \
+             you set it, check in the file which URL would receive it\n"
+        ));
+    }
 }
