@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, ensure};
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::{Timing, handle_timing, is_path_finding};
+use verdict::internal::{AddressReport, ProbeResult, Timing, handle_result, is_path_finding};
 use verdict::{Attested, Evaluator, Mesh, Ms, Policy, Seen, Witness};
 
 const MINUTE: Ms = 60_000;
@@ -102,17 +102,18 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
                 });
             }
             mesh.handle_heard(agent, now);
-            handle_timing(
-                &mut evaluator,
+            let result = ProbeResult {
                 agent,
-                &seen,
-                Timing {
+                seen: &seen,
+                http_status: None,
+                addresses: AddressReport::default(),
+                timing: Some(Timing {
                     round_trip_us,
                     ..Timing::default()
-                },
-                &mesh,
-            );
-            evaluator.handle_outcome(agent, &seen, &mesh, now);
+                }),
+                is_replayed: false,
+            };
+            handle_result(&mut evaluator, &mut mesh, result, now);
             if round_trip_us.is_none() {
                 evaluator.handle_attestation(agent, seq, Attested::Full, &mesh, now);
             }

@@ -21,6 +21,7 @@ mod verdict_quality {
     pub(crate) mod cost;
     pub(crate) mod differ;
     pub(crate) mod generate;
+    pub(crate) mod measurements;
     pub(crate) mod options;
     pub(crate) mod random;
     pub(crate) mod read;

@@ -4,7 +4,10 @@ use std::io::Write as _;
 
 use anyhow::Context as _;
 use model::{Failure, Outcome, Phase, Reason, Step};
+use verdict::internal::handle_result;
 use verdict::{Evaluator, Mesh, Ms, Policy, Seen, SelfTest, Witness};
+
+use super::measurements;
 
 /// Number of agents assigned to each monitor.
 const AGENTS: usize = 10;
@@ -173,7 +176,8 @@ impl Fleet {
         let name = &self.agents[agent];
         let evaluator = &mut self.evaluators[monitor];
         self.mesh.handle_heard(name, now);
-        evaluator.handle_outcome(name, &seen, &self.mesh, now);
+        let result = measurements::result(name, &seen, Some(PROBE_DURATION / 10));
+        handle_result(evaluator, &mut self.mesh, result, now);
         if is_failed {
             let test = SelfTest {
                 asked: 0b1_1111,

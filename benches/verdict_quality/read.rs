@@ -84,6 +84,7 @@ impl Recorded {
                     target: self.target(line)?,
                     sent,
                     ms: number(&line["ms"]),
+                    round_trip: None,
                     failure: (line["ok"] != true)
                         .then(|| (text(&line["step"]), text(&line["err"]))),
                     edge: line["edge"].as_str().map(str::to_owned),

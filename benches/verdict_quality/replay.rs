@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use model::{Failure, Outcome, Phase, Reason, Step};
+use model::Outcome;
 use serde_json::json;
+use verdict::internal::{handle_result, handle_slow_probe};
 use verdict::{Evaluator, Mesh, Ms, Policy, Seen, Witness};
 
 use super::clock::Clock;
+use super::measurements;
 use super::scenario::{Event, Meta, Sample, SelfTest, Source};
 use super::score::Change;
 use super::sim::as_u64;
@@ -221,7 +223,13 @@ impl<'a, S: Source> Replay<'a, S> {
                 began,
             } => {
                 let agent = &self.meta.agents[agent].id;
-                self.evaluators[target].handle_slow(agent, began, &self.mesh, at);
+                handle_slow_probe(
+                    &mut self.evaluators[target],
+                    &mut self.mesh,
+                    agent,
+                    began,
+                    at,
+                );
                 self.drain_outputs(target, at);
             }
         }
@@ -280,7 +288,10 @@ impl<'a, S: Source> Replay<'a, S> {
 
     fn result(&mut self, sample: &Sample, began: Ms, at: Ms, confirms: Option<bool>) {
         self.seq += 1;
-        let outcome = sample.failure.as_ref().map_or(Outcome::Ok, outcome);
+        let outcome = sample
+            .failure
+            .as_ref()
+            .map_or(Outcome::Ok, measurements::outcome);
         let is_failure = matches!(outcome, Outcome::Failed(_));
         let seen = Seen {
             began,
@@ -295,7 +306,8 @@ impl<'a, S: Source> Replay<'a, S> {
         self.mesh.handle_heard(&agent, at);
         let test = self.test(&sample.test);
         let evaluator = &mut self.evaluators[sample.target];
-        evaluator.handle_outcome(&agent, &seen, &self.mesh, at);
+        let result = measurements::result(&agent, &seen, sample.round_trip);
+        handle_result(evaluator, &mut self.mesh, result, at);
         if is_failure {
             let attested = self.mesh.attest(&agent, &test, at);
             evaluator.handle_attestation(&agent, self.seq, attested, &self.mesh, at);
@@ -356,35 +368,6 @@ impl<'a, S: Source> Replay<'a, S> {
 
 fn signed(ms: Ms) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX)
-}
-
-fn outcome((step, err): &(String, String)) -> Outcome {
-    let (step, phase) = match step.as_str() {
-        "dns" => (Step::Initialize, Phase::Dns),
-        "tcp" => (Step::Initialize, Phase::Connect),
-        "tls" => (Step::Initialize, Phase::Tls),
-        "tools_list" => (Step::ToolsList, Phase::Wait),
-        _ => (Step::Initialize, Phase::Wait),
-    };
-    let reason = match (err.as_str(), phase) {
-        ("nxdomain", _) => Reason::DnsNxdomain,
-        ("cert_expired", _) => Reason::TlsCertExpired,
-        ("http_401", _) => Reason::AuthTokenRejected,
-        ("http_403", _) => Reason::Forbidden,
-        ("http_429", _) => Reason::RateLimited,
-        ("http_5xx", _) => Reason::Server5xx,
-        ("jsonrpc_error", _) => Reason::McpRpcError,
-        ("refused", _) => Reason::TcpRefused,
-        (_, Phase::Dns) => Reason::DnsTimeout,
-        (_, Phase::Connect) => Reason::TcpTimeout,
-        (_, Phase::Tls) => Reason::TlsTimeout,
-        (_, Phase::Send | Phase::Wait | Phase::Receive) => Reason::HttpTimeoutHeaders,
-    };
-    Outcome::of_failure(Failure {
-        step,
-        phase,
-        reason,
-    })
 }
 
 /// Converts milliseconds to whole hours.

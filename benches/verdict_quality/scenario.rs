@@ -74,6 +74,8 @@ pub(crate) struct Sample {
     /// The start time on the agent's clock.
     pub(crate) sent: i64,
     pub(crate) ms: Ms,
+    /// The network's round trip. Recorded scenarios have none.
+    pub(crate) round_trip: Option<Ms>,
     pub(crate) failure: Option<(String, String)>,
     pub(crate) edge: Option<String>,
     /// The self-test after the probe. It is only used if the probe failed.
@@ -233,6 +235,7 @@ impl Source for Playback<'_> {
             target,
             sent: i64::try_from(start).unwrap_or(i64::MAX),
             ms,
+            round_trip: None,
             failure,
             edge: None,
             test: test.map_or(scenario.healthy(), |(_, _, test)| *test),

@@ -215,8 +215,7 @@ impl Sim<'_> {
 
     fn latency(&self, agent: usize, target: usize, at: Ms) -> Ms {
         let mut rng = Rng::of(&[self.scenario.seed, 3, as_u64(agent), as_u64(target), at]);
-        let baseline = self.scenario.baseline.get(&(agent, target));
-        let (baseline, spread) = baseline.copied().unwrap_or((200.0, 0.18));
+        let (baseline, spread) = self.baseline(agent, target);
         let mut ms = baseline * (spread * rng.normal()).exp();
         for injection in self.scenario.of_agent(agent, at) {
             if let Effect::Takes(low, high) = injection.effect
@@ -237,6 +236,17 @@ impl Sim<'_> {
             }
         }
         from_f64(ms)
+    }
+
+    /// Returns a tenth of the path's usual probe time. Every slowdown is therefore the server's.
+    fn round_trip(&self, agent: usize, target: usize) -> Ms {
+        from_f64(self.baseline(agent, target).0 / 10.0)
+    }
+
+    /// Returns the median and the spread of a path's probe time.
+    fn baseline(&self, agent: usize, target: usize) -> (f64, f64) {
+        let baseline = self.scenario.baseline.get(&(agent, target));
+        baseline.copied().unwrap_or((200.0, 0.18))
     }
 
     fn active_until(&self, agent: usize, at: Ms, is_wanted: fn(&Effect) -> bool) -> Option<Ms> {
@@ -352,6 +362,7 @@ impl Source for Sim<'_> {
             target,
             sent: i64::try_from(start).unwrap_or(i64::MAX),
             ms,
+            round_trip: Some(self.round_trip(agent, target)),
             failure: failure.map(|(f, _)| (f.step.to_owned(), f.err.to_owned())),
             edge: self.scenario.edges.get(&(agent, target)).cloned(),
             test: self.scenario.test(agent, end),

@@ -78,6 +78,7 @@ pub(crate) mod deploy;
 pub(crate) mod findings;
 pub(crate) mod input;
 pub(crate) mod overdue;
+pub(crate) mod probe_result;
 
 pub use crate::current::CurrentVerdict;
 pub use crate::stages::reports::region::RegionView;

@@ -49,8 +49,7 @@ pub mod internal {
         AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath,
     };
     pub use crate::evaluator::addresses::{
-        AddressReport, addresses, addresses_with_unreached, handle_addresses, probed_paths,
-        require_public_ipv4,
+        AddressReport, addresses, addresses_with_unreached, probed_paths, require_public_ipv4,
     };
     pub use crate::evaluator::baselines::Baselines;
     pub use crate::evaluator::changes::{handle_probe_edit, ignore_slowness};
@@ -58,8 +57,8 @@ pub mod internal {
     pub use crate::evaluator::findings::{
         finding_list, network_findings, stop_address_checks, usual_round_trips,
     };
-    pub use crate::evaluator::input::handle_timing;
     pub use crate::evaluator::overdue::{overdue_evidence, unserved_since};
+    pub use crate::evaluator::probe_result::{ProbeResult, handle_result, handle_slow_probe};
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
     pub use crate::labels::{
         CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal,

@@ -137,7 +137,7 @@ pub(crate) fn pause(seen: &Seen, interval: Ms) -> Option<Ms> {
     is_limited.then(|| seen.retry_after.unwrap_or(interval * 9 / 10))
 }
 
-/// Returns the HTTP status of a result where a verdict depends on it, and otherwise 0.
-pub(crate) fn status(seen: &Seen) -> u16 {
-    429 * u16::from(seen.outcome.reason() == Some(Reason::RateLimited))
+/// Returns the HTTP status of a result where a verdict depends on it.
+pub(crate) fn status(seen: &Seen) -> Option<u16> {
+    (seen.outcome.reason() == Some(Reason::RateLimited)).then_some(429)
 }

@@ -24,7 +24,7 @@ pub struct AddressReport {
 }
 
 /// Records a result's addresses. Call this before the evaluator gets its timing or the result itself.
-pub fn handle_addresses(
+pub(super) fn handle_addresses(
     evaluator: &mut Evaluator,
     agent: &str,
     seen: &Seen,

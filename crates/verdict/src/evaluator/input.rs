@@ -320,7 +320,7 @@ impl Evaluator {
 }
 
 /// Records what a probe of the regular schedule measured. Call this before the evaluator gets its result.
-pub fn handle_timing(
+pub(super) fn handle_timing(
     evaluator: &mut Evaluator,
     agent: &str,
     seen: &Seen,

@@ -7,7 +7,7 @@ use model::{CheckId, Failure, Outcome, Phase, Reason, RegionState, Step};
 use proptest::prelude::*;
 
 use super::*;
-use crate::internal::{AddressReport, handle_addresses};
+use crate::internal::{AddressReport, ProbeResult, handle_result, handle_slow_probe};
 use crate::mesh::{Agreement, Attested, SelfTest};
 use crate::stages::evidence::{Ballot, Observation, SELF_TEST_TIMEOUT, Timing, Vote};
 use crate::stages::view::{LevelTally, Onset, Tally};
@@ -314,29 +314,23 @@ impl World {
                 let evaluator = &mut self.evaluator;
                 evaluator.handle_held(&agent, is_limited, began, &self.mesh, self.now);
             }
-            Event::Slow(began) => self
-                .evaluator
-                .handle_slow(&agent, began, &self.mesh, self.now),
+            Event::Slow(began) => {
+                handle_slow_probe(&mut self.evaluator, &mut self.mesh, &agent, began, self.now);
+            }
             Event::Outcome(seen) => {
                 self.mesh.handle_heard(&agent, self.now);
                 if self.fails_elsewhere && matches!(seen.outcome, Outcome::Failed(_)) {
                     self.mesh.handle_failure(&agent, "elsewhere", self.now);
                 }
-                let report = (self.addresses)(index, &seen);
-                handle_addresses(
-                    &mut self.evaluator,
-                    &agent,
-                    &seen,
-                    report,
-                    &self.mesh,
-                    self.now,
-                );
-                if seen.confirms.is_none() {
-                    let timing = (self.timing)(index, seen.began);
-                    input::handle_timing(&mut self.evaluator, &agent, &seen, timing, &self.mesh);
-                }
-                self.evaluator
-                    .handle_outcome(&agent, &seen, &self.mesh, self.now);
+                let result = ProbeResult {
+                    agent: &agent,
+                    seen: &seen,
+                    http_status: None,
+                    addresses: (self.addresses)(index, &seen),
+                    timing: Some((self.timing)(index, seen.began)),
+                    is_replayed: false,
+                };
+                handle_result(&mut self.evaluator, &mut self.mesh, result, self.now);
             }
             Event::Test(seq, test) => {
                 let attested = self.mesh.attest(&agent, &test, self.now);

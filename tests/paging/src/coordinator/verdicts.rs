@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 
 use alerting::internal::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
-use verdict::internal::{overdue_evidence, restore_agent, unserved_since};
+use verdict::internal::{
+    AddressReport, ProbeResult, Timing, handle_result, handle_slow_probe, overdue_evidence,
+    restore_agent, unserved_since,
+};
 use verdict::{Ask, Attested, Call, Evaluator, Mesh, Policy, Seen, SelfTest, Transition, Witness};
 
 use crate::agents::{TOOL, has_failed, status};
@@ -122,7 +125,12 @@ impl Verdicts {
             evaluator.begin_replay();
             for (agent, seen, at) in &entry.evidence {
                 let agent = AGENTS[*agent].0;
-                evaluator.handle_response(agent, seen, status(seen), &self.mesh, *at);
+                handle_result(
+                    &mut evaluator,
+                    &mut self.mesh,
+                    result(agent, seen, true),
+                    *at,
+                );
                 if has_failed(seen) {
                     evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, *at);
                 }
@@ -206,21 +214,18 @@ impl Verdicts {
 
     pub(super) fn handle_slow(&mut self, index: usize, agent: usize, began: Ms, now: Ms) {
         self.evaluate(index, |evaluator, mesh| {
-            mesh.handle_failure(AGENTS[agent].0, &evaluator.policy().hosting, now);
-            evaluator.handle_slow(AGENTS[agent].0, began, mesh, now);
+            handle_slow_probe(evaluator, mesh, AGENTS[agent].0, began, now);
         });
     }
 
     pub(super) fn handle_result(&mut self, index: usize, agent: usize, seen: Seen, now: Ms) {
         let name = AGENTS[agent].0;
         self.evaluate(index, |evaluator, mesh| {
-            if !has_failed(&seen) {
-                return evaluator.handle_outcome(name, &seen, mesh, now);
+            handle_result(evaluator, mesh, result(name, &seen, false), now);
+            if has_failed(&seen) {
+                let attested = mesh.attest(name, &SELF_TEST, now);
+                evaluator.handle_attestation(name, seen.seq, attested, mesh, now);
             }
-            mesh.handle_failure(name, &evaluator.policy().hosting, now);
-            evaluator.handle_response(name, &seen, status(&seen), mesh, now);
-            let attested = mesh.attest(name, &SELF_TEST, now);
-            evaluator.handle_attestation(name, seen.seq, attested, mesh, now);
         });
         self.entries[index].evidence.push((agent, seen, now));
     }
@@ -308,5 +313,17 @@ impl Verdicts {
                 is_voting: is_alive && self.mesh.fault(name).is_none(),
             }
         }))
+    }
+}
+
+/// The histories have no addresses and no round trips, like a probe through a proxy.
+fn result<'a>(agent: &'a str, seen: &'a Seen, is_replayed: bool) -> ProbeResult<'a> {
+    ProbeResult {
+        agent,
+        seen,
+        http_status: status(seen),
+        addresses: AddressReport::default(),
+        timing: Some(Timing::default()),
+        is_replayed,
     }
 }

@@ -14,8 +14,8 @@ use incident::{MINUTE, MonitorInfo, Ms, Write};
 use model::MonitorOptions;
 use resource::{Resource, ResourceSet};
 use serde_json::{from_value, json};
-use verdict::internal::{finding_list, handle_addresses, handle_timing};
-use verdict::{Attested, Evaluator, Mesh, Policy, SelfTest, Transition, Witness};
+use verdict::internal::{ProbeResult, finding_list, handle_result};
+use verdict::{Evaluator, Mesh, Policy, SelfTest, Transition, Witness};
 
 use super::agent::{Network, Prober};
 use crate::internal::{
@@ -233,12 +233,12 @@ impl World {
 
     fn probe(&mut self) -> Vec<(String, Transition)> {
         let now = self.fleet.now;
+        let test = SelfTest {
+            asked: 0b111,
+            answered: 0b111,
+            ..SelfTest::default()
+        };
         for agent in self.fleet.agents.iter().filter(|_| self.second % 15 == 0) {
-            let test = SelfTest {
-                asked: 0b111,
-                answered: 0b111,
-                ..SelfTest::default()
-            };
             self.mesh.handle_heartbeat(agent, now, test, now);
         }
 
@@ -260,14 +260,20 @@ impl World {
                     continue;
                 }
 
-                let (seen, report) = prober.probe(&network, (!is_scheduled).then_some(false), now);
-                handle_addresses(evaluator, agent, &seen, report, &self.mesh, now);
-                if is_scheduled {
-                    handle_timing(evaluator, agent, &seen, network.timing(), &self.mesh);
-                }
-                evaluator.handle_outcome(agent, &seen, &self.mesh, now);
+                let (seen, addresses) =
+                    prober.probe(&network, (!is_scheduled).then_some(false), now);
+                let result = ProbeResult {
+                    agent,
+                    seen: &seen,
+                    http_status: None,
+                    addresses,
+                    timing: Some(network.timing()),
+                    is_replayed: false,
+                };
+                handle_result(evaluator, &mut self.mesh, result, now);
                 if seen.outcome.reason().is_some() {
-                    evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, now);
+                    let attested = self.mesh.attest(agent, &test, now);
+                    evaluator.handle_attestation(agent, seen.seq, attested, &self.mesh, now);
                 } else {
                     self.fleet.successes.push(now);
                 }

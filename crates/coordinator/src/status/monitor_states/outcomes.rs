@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use model::Outcome;
 use rpc::internal::convert::{self, ConvertError};
 use rpc::internal::v1;
-use verdict::internal::{Timing, handle_addresses, handle_timing};
+use verdict::internal::{ProbeResult, Timing, handle_result};
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
@@ -62,25 +62,18 @@ impl MonitorStates {
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
         seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
-        let evaluator = &mut entry.evaluator;
-        // A replayed failure is old, and must not affect the agent's current health.
-        if !context.is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
-            let hosting = &evaluator.policy().hosting;
-            state.mesh.handle_failure(agent, hosting, now);
-        }
-        handle_addresses(
-            evaluator,
+        let result = ProbeResult {
             agent,
-            &seen,
-            address_report::of(record, &seen),
-            &state.mesh,
-            now,
-        );
-        if seen.confirms.is_none() && !gate_slots::is_extra(record.slot) {
-            handle_timing(evaluator, agent, &seen, timing(record), &state.mesh);
-        }
+            seen: &seen,
+            http_status: http_status(record),
+            addresses: address_report::of(record, &seen),
+            timing: (!gate_slots::is_extra(record.slot)).then(|| timing(record)),
+            is_replayed: context.is_replayed,
+        };
+        let evaluator = &mut entry.evaluator;
         let evaluations = evaluator.evaluations();
-        evaluator.handle_response(agent, &seen, status(record), &state.mesh, now);
+        handle_result(evaluator, &mut state.mesh, result, now);
+
         let published = entry.published.as_ref();
         let is_unchanged = evaluator.evaluations() == evaluations
             && record.answerer.is_none()
@@ -279,12 +272,10 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
 }
 
 /// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for all clients.
-fn status(record: &v1::ProbeOutcome) -> u16 {
-    let detail = record
-        .detail
-        .as_ref()
-        .filter(|_| !rpc::internal::states_quota(record));
-    detail
-        .and_then(|it| it.http_status.try_into().ok())
-        .unwrap_or(0)
+fn http_status(record: &v1::ProbeOutcome) -> Option<u16> {
+    if rpc::internal::states_quota(record) {
+        return None;
+    }
+    let status = record.detail.as_ref()?.http_status.try_into().ok();
+    status.filter(|status| *status != 0)
 }

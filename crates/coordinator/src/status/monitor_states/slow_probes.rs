@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use rpc::{convert, v1};
+use verdict::internal::handle_slow_probe;
 
 use super::{MonitorStates, State};
 use crate::fleet::connections::Identity;
@@ -34,10 +35,7 @@ impl MonitorStates {
         }
         let State { monitors, mesh, .. } = &mut *state;
         if let Some(entry) = monitors.get_mut(&monitor) {
-            // An agent whose probes hang at several hosting providers raises no more suspicions.
-            let hosting = &entry.evaluator.policy().hosting;
-            mesh.handle_failure(agent, hosting, at);
-            entry.evaluator.handle_slow(agent, began, mesh, at);
+            handle_slow_probe(&mut entry.evaluator, mesh, agent, began, at);
         }
         state.collect_output(&monitor);
         self.unlock_and_wake(state);
