@@ -173,17 +173,12 @@ impl Probe {
             examines_walls: self.examines_walls,
             wall: telemetry::clock::wall(),
         };
-        let probe::Survey { report, era, .. } = if self.checks_both_eras {
-            Box::pin(probe::internal::survey_both_eras(
-                dialer,
-                job,
-                &Default::default(),
-                &self.cancel,
-            ))
-            .await
-        } else {
-            probe::survey(dialer, job, &self.cancel).await
+        let extras = probe::internal::Extras {
+            checks_other_era: self.checks_both_eras,
+            ..Default::default()
         };
+        let surveyed = Box::pin(probe::internal::run(dialer, job, &extras, &self.cancel)).await;
+        let probe::Survey { report, era, .. } = surveyed.survey;
         assert_eq!(
             report.total_us,
             report.steps.iter().map(|step| step.total_us).sum::<u64>(),

@@ -86,7 +86,8 @@ pub(crate) fn outcome(
     }
     convert::outcome_into(&report.outcome, &mut record);
     rpc::internal::attach_lifetime(&mut record, report);
-    rpc::internal::attach_quota(&mut record, report);
+    let is_limited = report.outcome.reason() == Some(model::Reason::RateLimited);
+    record.states_quota = is_limited.then_some(readings.is_own_limit);
     rpc::internal::attach_failing_part(&mut record, report);
     if report.outcome != Outcome::Ok {
         let detail = record.detail.insert(detail(report));

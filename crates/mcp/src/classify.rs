@@ -118,18 +118,27 @@ fn own_block(reply: &Reply, body: &[u8], url: &Url) -> Option<Fault> {
     ))
 }
 
-/// Returns the fault for a 429 that shows this client's quota in another way than by a delay.
-fn own_quota(reply: &Reply, body: &[u8]) -> Option<Fault> {
+/// Returns whether a response is a 429 that shows this client's quota in another way than by a delay.
+pub(crate) fn is_own_limit(head: &Head, body: &[u8]) -> bool {
+    if head.status != StatusCode::TOO_MANY_REQUESTS {
+        return false;
+    }
+
     let is_quota = |name: &http::HeaderName| {
         let name = name.as_str().replace('-', "");
         ["ratelimit", "quota", "retryafter"]
             .iter()
             .any(|it| name.contains(it))
     };
-    let has_quota = reply.head.headers.keys().any(is_quota)
+    let has_quota = head.headers.keys().any(is_quota)
         || states_quota(&visible_text(&String::from_utf8_lossy(body)));
-    let has_delay = crate::retry_after(&reply.head, None).is_some_and(|it| it > 0);
-    (has_quota && !has_delay).then(|| {
+    let has_delay = crate::retry_after(head, None).is_some_and(|seconds| seconds > 0);
+    has_quota && !has_delay
+}
+
+/// Returns the fault for such a 429. Coordinators up to release 0.4.0 look for the mark in its text.
+fn own_quota(reply: &Reply, body: &[u8]) -> Option<Fault> {
+    is_own_limit(&reply.head, body).then(|| {
         let status = reply.head.status.to_string();
         let detail = describe(reply, reply.rpc_error());
         let detail = detail.replacen(&status, &format!("{status} {QUOTA_MARK}"), 1);

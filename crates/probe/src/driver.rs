@@ -4,11 +4,11 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use auth::Authorizer;
-use dial::internal::{EgressProxy, RebindingGuard};
+use dial::internal::EgressProxy;
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
+use mcp::Sequence;
 use mcp::internal::{Depth, Read};
-use mcp::{EraRecord, Sequence};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -29,27 +29,7 @@ use crate::report::{self, NotStarted, Probed, Survey, Surveyed};
 /// Timeout for the second TLS handshake, which only tests session resumption.
 const RESUMPTION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs one probe to completion. It never returns an error; failures are part of the report.
-///
-/// When `cancel` fires, the probe closes its sessions on the server and ends early.
-///
-/// Returns the report and the negotiation result, for use in an [`mcp::EraCache`].
-pub async fn run(
-    dialer: &Dialer,
-    job: Job,
-    cancel: &CancellationToken,
-) -> (Report, Option<EraRecord>) {
-    let Survey { report, era, .. } = survey(dialer, job, cancel).await;
-    (report, era)
-}
-
-/// Runs one probe like [`run`], and also returns the tool list.
-pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
-    let dialer = &RebindingGuard::attach(dialer);
-    survey_with_response(dialer, job, &[], cancel).await.survey
-}
-
-/// Runs one probe like [`survey`], and also returns the response that failed it, without secrets.
+/// Runs the sequence of one era, with a token if the job needs one.
 pub(crate) async fn survey_with_response(
     dialer: &Dialer,
     job: Job,

@@ -21,6 +21,19 @@ pub struct Extras {
     pub login: Option<LoginCheck>,
     /// The resources and prompts to fetch.
     pub reads: Vec<Read>,
+    /// Whether to check the era that the probe did not use, unless the user chose one.
+    pub checks_other_era: bool,
+}
+
+impl Extras {
+    /// Returns a copy that also checks the other era.
+    #[must_use]
+    pub fn with_other_era(&self) -> Self {
+        Self {
+            checks_other_era: true,
+            ..self.clone()
+        }
+    }
 }
 
 /// A probe to run.

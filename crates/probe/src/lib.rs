@@ -18,6 +18,7 @@ mod clock;
 mod contact;
 mod driver;
 mod edge;
+mod entry;
 mod event_loop;
 mod exchange;
 mod fault;
@@ -37,6 +38,7 @@ mod observer;
 mod other_era;
 mod proxy_hint;
 mod redact;
+mod released;
 mod report;
 mod response;
 mod results;
@@ -52,13 +54,11 @@ pub mod internal {
     pub use auth::internal::{LoginCheck, LoginMemory};
 
     pub use crate::address_check::{handshake_at, probe_at};
+    pub use crate::entry::run;
     pub use crate::job::Extras;
-    pub use crate::login::survey_with_extras;
-    pub use crate::other_era::{
-        OtherEra, check_other_era, may_be_modern_fault, survey_both_eras, survey_with_results,
-    };
+    pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault};
     pub use crate::proxy_hint::ignored_proxy_variable;
-    pub use crate::report::Readings;
+    pub use crate::report::{Readings, Surveyed};
     pub use crate::results::CallResults;
     pub use crate::summary::check_naming_clients;
     pub use crate::template::{Template, TemplateError};
@@ -67,11 +67,11 @@ pub mod internal {
 
 pub use access::challenge;
 pub use contact::{Contact, ContactError};
-pub use driver::{run, survey};
 pub use h3::IS_BUILT as HAS_HTTP3;
 pub use job::Job;
 pub use link::MAX_CONNECTIONS;
 pub use network::{HostHeader, HostHeaderError, Network};
 pub use redact::has_credential;
+pub use released::{run, survey};
 pub use report::Survey;
 pub use summary::summary;

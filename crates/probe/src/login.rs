@@ -5,11 +5,9 @@ use std::time::Instant;
 
 use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
-use dial::internal::RebindingGuard;
 use mcp::internal::Read;
 use mcp::{Findings, ToolCall};
 use model::internal::login::{ONLY_VERSION_2, is_challenge, is_failure};
-use model::internal::response::Captured;
 use model::report::StepReport;
 use model::{CheckId, Class, Client, Era, Failure, Outcome, Phase, Reason, Report, Severity, Step};
 use tokio_util::sync::CancellationToken;
@@ -17,25 +15,23 @@ use tokio_util::sync::CancellationToken;
 use crate::access::{self, Access};
 use crate::clock::now;
 use crate::job::Extras;
-use crate::report::{self, Readings, Surveyed};
+use crate::report::{self, Surveyed};
 use crate::{Job, Survey, driver, other_era, summary};
 
 const UNPROTECTED: &str = "the server is no longer protected: it answers without a credential. If that is intended, turn off login_check";
 /// A tool that no server has. Calling it shows whether calls need a token, and runs nothing.
 const ABSENT_TOOL: &str = "parallax_login_check";
 
-/// Runs one probe like [`crate::survey`], with its `extras`. Also returns the response that
-/// failed it, without secrets, and the measurements that a report cannot hold.
-pub async fn survey_with_extras(
+/// Runs a probe in one era, with its login check if it has one.
+pub(crate) async fn survey(
     dialer: &Dialer,
     job: Job,
     extras: &Extras,
     cancel: &CancellationToken,
-) -> (Survey, Option<Captured>, Readings) {
-    let dialer = &RebindingGuard::attach(dialer);
+) -> Surveyed {
     let reads = &extras.reads;
 
-    let surveyed = if let Some(login) = &extras.login {
+    if let Some(login) = &extras.login {
         let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let run = Run {
             dialer,
@@ -51,9 +47,7 @@ pub async fn survey_with_extras(
         }
     } else {
         driver::survey_with_response(dialer, job, reads, cancel).await
-    };
-
-    (surveyed.survey, surveyed.response, surveyed.readings)
+    }
 }
 
 struct Run<'a> {

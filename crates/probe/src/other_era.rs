@@ -27,10 +27,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
 use crate::job::Extras;
-use crate::login::survey_with_extras;
-use crate::report::Survey;
-use crate::results::CallResults;
-use crate::{Job, driver};
+use crate::report::{Survey, Surveyed};
+use crate::{Job, driver, login};
 pub use modern_faults::may_be_modern_fault;
 
 /// The requests that a brief legacy check must have time for.
@@ -131,39 +129,27 @@ impl OtherEra {
     }
 }
 
-/// Runs one probe like [`crate::survey`], and also checks the legacy era of a modern server.
-pub async fn survey_both_eras(
-    dialer: &Dialer,
-    job: Job,
-    extras: &Extras,
-    cancel: &CancellationToken,
-) -> Survey {
-    // The future's full type would exceed the recursion limit of callers.
-    let survey: std::pin::Pin<Box<dyn Future<Output = _> + Send>> =
-        Box::pin(survey_with_results(dialer, job, extras, cancel));
-    survey.await.0
-}
-
-/// Like [`survey_both_eras`], and also returns what the tools returned.
-pub async fn survey_with_results(
+/// Runs a probe, and then checks the era that it did not use.
+pub(crate) async fn survey(
     dialer: &Dialer,
     mut job: Job,
     extras: &Extras,
     cancel: &CancellationToken,
-) -> (Survey, CallResults) {
-    let dialer = &RebindingGuard::attach(dialer);
+) -> Surveyed {
     let began = now();
     let wants_listing = std::mem::replace(&mut job.plan.keep_listing, true);
-    let (mut survey, _, readings) = survey_with_extras(dialer, job.clone(), extras, cancel).await;
+    let mut surveyed = login::survey(dialer, job.clone(), extras, cancel).await;
+
+    let survey = &mut surveyed.survey;
     if has_succeeded(&survey.report) || may_be_modern_fault(&survey.report) {
         let took = now().saturating_duration_since(began);
-        let check = check_other_era(dialer, &job, &survey, took, Depth::Thorough, cancel);
+        let check = check_other_era(dialer, &job, survey, took, Depth::Thorough, cancel);
         if let Some((state, _)) = Box::pin(check).await {
             state.add_to(&mut survey.report, &job.plan);
         }
     }
     survey.listing.take_if(|_| !wants_listing);
-    (survey, readings.results)
+    surveyed
 }
 
 /// Checks the other era within what the probe that lasted `took` has left of the total timeout.

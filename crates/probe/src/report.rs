@@ -45,6 +45,8 @@ pub struct Survey {
 pub struct Readings {
     /// The quota that the server stated.
     pub quota: Option<Quota>,
+    /// Whether a 429 failed the probe, and shows in another way than by a delay that it applies only to this client.
+    pub is_own_limit: bool,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
     /// The addresses that the probe resolved and tried.
@@ -56,11 +58,14 @@ pub struct Readings {
 }
 
 /// A survey, the response that failed it, and its other measurements.
-pub(crate) struct Surveyed {
-    pub(crate) survey: Survey,
+#[derive(Debug)]
+pub struct Surveyed {
+    /// The report, the era and the tool list.
+    pub survey: Survey,
     /// The response that failed the probe, without secrets.
-    pub(crate) response: Option<Captured>,
-    pub(crate) readings: Readings,
+    pub response: Option<Captured>,
+    /// The other measurements.
+    pub readings: Readings,
 }
 
 /// A finished sequence and the data collected alongside it.
@@ -138,6 +143,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let raw = mcp::internal::take_failing_response(&mut findings);
     let readings = Readings {
         quota: mcp::internal::stated_quota(&findings),
+        is_own_limit: raw.as_ref().is_some_and(|raw| raw.is_own_limit),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
         untimed: mcp::internal::untimed(&findings),

@@ -64,6 +64,7 @@ mod tests {
 
     fn of_body(body: impl Into<Vec<u8>>) -> Captured {
         let raw = RawResponse {
+            is_own_limit: false,
             headers: HeaderMap::new(),
             rpc_code: None,
             body: Some(body.into()),

@@ -76,6 +76,7 @@ impl Template {
             extras: Extras {
                 login: definition.options.login_check.then(|| login_check(spec)),
                 reads: Read::all(&definition.options),
+                checks_other_era: false,
             },
             address_check_settings: address_check_settings(definition),
             alpn: alpn(spec.http)?,

@@ -21,7 +21,7 @@ pub mod internal {
     pub use crate::failing_part::{attach_failing_part, issuer_host, working_era};
     pub use crate::lifetime::{attach_lifetime, lifetime_of};
     pub use crate::probe_spec::{decode_probe, encode_probe, unknown_options};
-    pub use crate::quota::{attach_quota, states_quota};
+    pub use crate::quota::states_quota;
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };

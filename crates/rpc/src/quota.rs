@@ -1,18 +1,9 @@
-//! Carries whether a rate limit applies only to the agent that met it.
-
-use model::internal::QUOTA_MARK;
+//! Reads whether a rate limit applies only to the agent that met it.
 
 use crate::internal::v1;
 
 /// Releases up to 0.4.0 write and read only this phrase in the detail's text.
 const RELEASED_MARK: &str = "(this client's quota)";
-
-/// Records whether a rate limit states a quota. Call this after the record's reason is set.
-pub fn attach_quota(record: &mut v1::ProbeOutcome, report: &model::Report) {
-    // `Report` cannot gain a field, so the prober in this process marks its summary.
-    let is_limited = record.reason() == v1::Reason::RateLimited;
-    record.states_quota = is_limited.then(|| report.summary.contains(QUOTA_MARK));
-}
 
 /// Returns whether the response states this client's quota in another way than by a delay.
 #[must_use]
@@ -24,6 +15,8 @@ pub fn states_quota(record: &v1::ProbeOutcome) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use model::internal::QUOTA_MARK;
+
     use super::*;
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dial::{AddressPolicy, Dialer, DialerOptions};
 use model::internal::Usage;
 use model::{Outcome, Reason, Report};
-use probe::internal::{Extras, LoginCheck, LoginMemory, Template, survey_with_extras};
+use probe::internal::{Extras, LoginCheck, LoginMemory, Template};
 use serde_json::{Value, json};
 use testbed::oauth::{Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
@@ -47,9 +47,9 @@ impl Prober {
             login: Some(login),
             ..Extras::default()
         };
-        survey_with_extras(&self.0, job, &extras, &CancellationToken::new())
+        probe::internal::run(&self.0, job, &extras, &CancellationToken::new())
             .await
-            .0
+            .survey
             .report
     }
 

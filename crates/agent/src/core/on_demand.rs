@@ -10,7 +10,7 @@ use std::time::Duration;
 use model::internal::TrialTools;
 use model::internal::Usage;
 use model::{Reason, Report};
-use probe::internal::{Template, survey_with_results};
+use probe::internal::{Surveyed, Template};
 use rpc::convert::ConvertError;
 use rpc::internal::decode_probe;
 use rpc::internal::v1;
@@ -170,9 +170,11 @@ impl Core {
             cancel: cancel.clone(),
             is_awaited: true,
         };
-        let extras = self.logins.share(&template.extras, false);
+        let extras = self.logins.share(&template.extras, false).with_other_era();
         let task = self.on_demand.probes.spawn(async move {
-            let (survey, results) = survey_with_results(&dialer, job, &extras, &cancel).await;
+            let Surveyed {
+                survey, readings, ..
+            } = probe::internal::run(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
             crate::probe_proxy::add_hint(&mut report);
             let mut offered = TrialTools::default();
@@ -180,7 +182,7 @@ impl Core {
                 model::internal::name_read_only_tools(&mut report, tools);
                 offered = TrialTools::new(tools);
             }
-            offered.call_results = results.previews();
+            offered.call_results = readings.results.previews();
             FinishedProbe {
                 requester,
                 report,

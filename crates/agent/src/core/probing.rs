@@ -11,7 +11,7 @@ use std::time::Instant;
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
-use probe::internal::{OtherEra, Readings, survey_with_extras};
+use probe::internal::{OtherEra, Readings, Surveyed};
 use rpc::internal::v1;
 
 use super::{Core, now};
@@ -156,8 +156,12 @@ impl Core {
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {
             let started = now();
-            let survey = Box::pin(survey_with_extras(&dialer, *job, &extras, &cancel));
-            let (mut survey, response, readings) = survey.await;
+            let survey = Box::pin(probe::internal::run(&dialer, *job, &extras, &cancel));
+            let Surveyed {
+                mut survey,
+                response,
+                readings,
+            } = survey.await;
             let took = now().saturating_duration_since(started);
             let template = &item.spec.template;
             let job = || template.job(item.plan(), &contact, telemetry::clock::wall());

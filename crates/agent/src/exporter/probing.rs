@@ -11,7 +11,7 @@ use dial::Dialer;
 use http::{HeaderMap, StatusCode};
 use mcp::Plan;
 use model::{Outcome, Reason, Report};
-use probe::internal::{Extras, survey_with_extras};
+use probe::internal::{Extras, Surveyed};
 use probe::{Job, Survey};
 use tokio_util::sync::CancellationToken;
 
@@ -173,7 +173,9 @@ async fn run(
 async fn timed_survey(dialer: &Dialer, job: Box<Job>, cancel: &CancellationToken) -> (Survey, u64) {
     let began = now();
     let extras = Extras::default();
-    let (survey, _, readings) = Box::pin(survey_with_extras(dialer, *job, &extras, cancel)).await;
+    let Surveyed {
+        survey, readings, ..
+    } = Box::pin(probe::internal::run(dialer, *job, &extras, cancel)).await;
 
     let took = now().saturating_duration_since(began + readings.untimed);
     (survey, micros(took))

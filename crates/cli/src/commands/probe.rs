@@ -28,7 +28,7 @@ use model::internal::Usage;
 use model::internal::is_old_revision;
 use model::{CheckId, Era, Period, Report, Revision};
 use parking_lot::Mutex;
-use probe::internal::{Extras, Template, TemplateError, survey_with_extras, survey_with_results};
+use probe::internal::{Extras, Surveyed, Template, TemplateError};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
@@ -285,8 +285,11 @@ impl Prober {
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Document {
         let job = self.job_knowing(is_old_revision);
-        let (survey, results) = survey_with_results(&self.dialer, job, &self.extras, cancel).await;
-        let tools = ToolDetails::new(&survey, &results, self.shown);
+        let extras = self.extras.with_other_era();
+        let Surveyed {
+            survey, readings, ..
+        } = probe::internal::run(&self.dialer, job, &extras, cancel).await;
+        let tools = ToolDetails::new(&survey, &readings.results, self.shown);
         let known = survey.era;
         self.remember_era(known);
 
@@ -324,7 +327,8 @@ impl Prober {
         // No client sends the `initialize` by which a probe detects a modern server.
         let job =
             self.job_knowing(|revision| revision.era() == Era::Modern || is_old_revision(revision));
-        let (survey, ..) = survey_with_extras(&self.dialer, job, &self.extras, cancel).await;
+        let Surveyed { survey, .. } =
+            probe::internal::run(&self.dialer, job, &self.extras, cancel).await;
         self.remember_era(survey.era);
         self.compare(survey)
     }

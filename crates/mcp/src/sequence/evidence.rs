@@ -45,6 +45,8 @@ pub struct RawResponse {
     /// Up to 64 KiB of the decompressed body. For an event stream, this is the error in it. `None`
     /// if the body is, or may be, a successful result.
     pub body: Option<Vec<u8>>,
+    /// Whether it is a 429 that shows this client's quota in another way than by a delay.
+    pub is_own_limit: bool,
 }
 
 impl std::fmt::Debug for RawResponse {
@@ -75,6 +77,7 @@ impl RawResponse {
             headers: head.map(|it| it.headers.clone()).unwrap_or_default(),
             rpc_code,
             body,
+            is_own_limit: head.is_some_and(|head| crate::classify::is_own_limit(head, received)),
         })
     }
 }

@@ -51,14 +51,16 @@ pub(crate) async fn try_monitor(
     job.plan.keep_listing = true;
     let rules = NetworkRules::of(&definition, &dialer).map_err(|error| error.to_string())?;
 
-    let (survey, results) = probe::internal::survey_with_results(
+    let probe::internal::Surveyed {
+        survey, readings, ..
+    } = probe::internal::run(
         &template.dialer(&dialer),
         job.clone(),
-        &template.extras,
+        &template.extras.with_other_era(),
         &CancellationToken::new(),
     )
     .await;
-    let mut tools = ToolDetails::new(&survey, &results, shown);
+    let mut tools = ToolDetails::new(&survey, &readings.results, shown);
     if has_calls {
         tools.suggestions = None;
     }

@@ -135,8 +135,10 @@ fn a_429_says_whether_it_states_a_quota() {
         ),
         (("server", "nginx"), "Too Many Requests", false),
     ] {
-        let run = run(plan(), |_| raw(429, &[header], body));
+        let mut run = run(plan(), |_| raw(429, &[header], body));
         assert_eq!(run.failure().1, Reason::RateLimited);
+        let response = crate::internal::take_failing_response(&mut run.findings);
+        assert_eq!(response.unwrap().is_own_limit, has_quota, "{header:?}");
         assert_eq!(
             detail(&run).contains(model::internal::QUOTA_MARK),
             has_quota,
