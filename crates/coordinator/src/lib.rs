@@ -12,8 +12,8 @@
 //! The top-level modules are layers. Each may import only those before it in this list, which
 //! `tests/repo/layers.rs` enforces: `base`, `access`, `identity`, `cluster`, `fleet`, `status`,
 //! `ingest`, `scheduling`, `credentials`, `diagnostics`, `resources`, `monitors`, `history`,
-//! `control`, `notifications`, `deploys`, `slos`, `incidents`, `status_pages`, `metrics`,
-//! `replica`, `state`, `grpc`, `api`, `web`, `app`.
+//! `control`, `notifications`, `deploys`, `slos`, `incidents`, `status_pages`, `reports`,
+//! `metrics`, `replica`, `state`, `grpc`, `api`, `web`, `app`.
 //!
 //! Invariants:
 //! - A record is counted in the monitor states once, when the ledger applies it. It is acknowledged
