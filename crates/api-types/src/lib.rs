@@ -68,6 +68,7 @@ mod server_version;
 pub mod sessions;
 pub mod slos;
 pub mod status;
+mod status_detail;
 pub mod status_pages;
 pub mod statuses;
 mod step_time;
@@ -101,12 +102,11 @@ pub mod internal {
     pub use crate::past_status::{
         AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
     };
-    pub use crate::phases::{
-        ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases, RegionWithPhases, StatusPhases,
-    };
+    pub use crate::phases::{ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases};
     pub use crate::probe_depth::{makes_calls, only_checks};
     pub use crate::reviews::ReviewedContract;
     pub use crate::server_version::version_change;
+    pub use crate::status_detail::{FailedProbe, FailingShare, StatusDetail};
     pub use crate::step_time::StepTime;
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
     pub use crate::uptime_report::{

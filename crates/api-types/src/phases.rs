@@ -4,7 +4,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::status::RegionStatus;
-use crate::tool_latency::ToolLatency;
 
 /// The fields of [`RegionPhases`], in the order of every [`ByPhase`].
 pub const REGION_PHASES: [&str; 5] = ["dns", "connect", "tls", "network", "server"];
@@ -12,26 +11,16 @@ pub const REGION_PHASES: [&str; 5] = ["dns", "connect", "tls", "network", "serve
 /// A value for each of the [`REGION_PHASES`] that was measured.
 pub type ByPhase<T> = [Option<T>; REGION_PHASES.len()];
 
-/// The part of a status that [`Status`](crate::status::Status) cannot hold.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-pub struct StatusPhases {
-    /// The status's regions.
-    pub regions: Vec<RegionWithPhases>,
-    /// The tools that the monitor calls.
-    #[serde(default)]
-    pub tool_latency: Vec<ToolLatency>,
-}
-
 /// The state of a target as seen by the agents in one region.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(JsonSchema)]
 #[schemars(rename = "RegionStatus")]
-pub struct RegionWithPhases {
-    /// The other fields.
+#[expect(dead_code, reason = "it only describes the JSON of a region")]
+pub(crate) struct RegionWithPhases {
     #[serde(flatten)]
-    pub status: RegionStatus,
+    status: RegionStatus,
     /// Where the probes of `latency` spent their time.
     #[serde(default)]
-    pub phases: RegionPhases,
+    phases: RegionPhases,
 }
 
 /// The recent duration of each phase in one region. A phase that was not measured is absent.

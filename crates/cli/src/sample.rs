@@ -107,3 +107,12 @@ pub(crate) fn response(path: &str) -> serde_json::Value {
 pub(crate) fn parse<T: serde::de::DeserializeOwned>(json: &serde_json::Value) -> T {
     T::deserialize(json).unwrap()
 }
+
+/// Returns a recorded status, with `fields` in place of its own.
+pub(crate) fn status_with(fields: &serde_json::Value) -> api_types::internal::StatusDetail {
+    let mut status = response("monitors/docs/status");
+    for (name, value) in fields.as_object().unwrap() {
+        status[name] = value.clone();
+    }
+    parse(&status)
+}

@@ -22,3 +22,10 @@ pub fn read_summary(summary: &str) -> Option<(Step, Reason, Option<u16>, &str)> 
         finding,
     ))
 }
+
+/// Returns a failed probe's summary without the step and the reason at its start, for a reader that
+/// has those as fields. Any other summary is unchanged.
+#[must_use]
+pub fn without_codes(summary: &str) -> &str {
+    read_summary(summary).map_or(summary, |(.., finding)| finding)
+}

@@ -91,7 +91,7 @@ pub mod internal {
     pub use crate::durations::{backoff, long_duration, short_duration};
     pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;
-    pub use crate::legacy::read_summary;
+    pub use crate::legacy::{read_summary, without_codes};
     pub use crate::lifetime::certificate_lifetime;
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};

@@ -26,7 +26,7 @@ use crate::format::{Moment as _, Number as _, Text as _};
 use crate::paths::{Paths, is_regional};
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
-pub use list::{IncidentFilters, IncidentsPage, MarkedIncidentsPage};
+pub use list::{IncidentFilters, IncidentsPage, IncidentsView};
 
 /// Returns what a delivery reports, such as `Incident opened`.
 fn event_name(delivery: &Delivery) -> String {
@@ -46,7 +46,7 @@ fn changed_at(delivery: &Delivery) -> Time {
 /// | `/ui/incidents/{id}/notes` | `text`, and `public=true` if it is checked | `respond` |
 /// | `/ui/deliveries/{id}/retry` | `incident`: the incident to return to | `admin` |
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "incident.html")]
+#[template(ext = "html", source = "{{ crate::released::incident(self)|safe }}")]
 pub struct IncidentPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -65,7 +65,7 @@ pub struct IncidentPage<'a> {
 /// An [`IncidentPage`] with the parts for which that type has no field.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "incident.html")]
-pub struct IncidentDetailPage<'a> {
+pub struct IncidentView<'a> {
     /// The rest of the page.
     pub page: IncidentPage<'a>,
     /// The current contract of the monitor, for an incident about tools that still differ. Its form
@@ -89,8 +89,7 @@ pub struct IncidentDetailPage<'a> {
     pub hidden_deliveries: Option<HiddenDeliveries>,
 }
 
-/// Lets both pages use one template.
-impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
+impl<'a> std::ops::Deref for IncidentView<'a> {
     type Target = IncidentPage<'a>;
 
     fn deref(&self) -> &Self::Target {
@@ -98,41 +97,13 @@ impl<'a> std::ops::Deref for IncidentDetailPage<'a> {
     }
 }
 
-impl IncidentDetailPage<'_> {
-    const fn hidden(&self) -> Option<HiddenDeliveries> {
-        self.hidden_deliveries
-    }
-
-    fn ignorable_kind(&self, member: &IncidentMember) -> Option<&WarningKind> {
-        self.ignorable.get(&member.monitor)
+impl IncidentView<'_> {
+    fn changed_contract(&self) -> Option<&Contract> {
+        self.contract.filter(|contract| contract.drift.is_some())
     }
 
     fn needs_login(&self, member: &IncidentMember) -> bool {
         self.ended_logins.contains(&member.monitor.as_str())
-    }
-
-    const fn advice(&self) -> &str {
-        self.next_step
-    }
-
-    const fn facts(&self) -> &FactsByMonitor {
-        self.facts
-    }
-
-    const fn mark(&self) -> Option<&FalseAlarm> {
-        self.false_alarm
-    }
-
-    const fn gitops_states(&self) -> &[GitOpsState] {
-        self.gitops
-    }
-
-    const fn failures(&self) -> &[IncidentFailure] {
-        self.failures
-    }
-
-    fn changed_contract(&self) -> Option<&Contract> {
-        self.contract.filter(|contract| contract.drift.is_some())
     }
 }
 
@@ -205,52 +176,6 @@ fn repeats_failure(
 }
 
 impl IncidentPage<'_> {
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn hidden(&self) -> Option<HiddenDeliveries> {
-        None
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn ignorable_kind(&self, _: &IncidentMember) -> Option<&WarningKind> {
-        None
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn needs_login(&self, _: &IncidentMember) -> bool {
-        false
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn advice(&self) -> &'static str {
-        ""
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    fn facts(&self) -> &FactsByMonitor {
-        static NONE: FactsByMonitor = FactsByMonitor::new();
-        &NONE
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn mark(&self) -> Option<&FalseAlarm> {
-        None
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn gitops_states(&self) -> &[GitOpsState] {
-        &[]
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn failures(&self) -> &[IncidentFailure] {
-        &[]
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn changed_contract(&self) -> Option<&Contract> {
-        None
-    }
-
     fn duration(&self) -> String {
         self.incident
             .since

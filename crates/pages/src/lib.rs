@@ -27,6 +27,7 @@ mod monitor;
 pub mod overview;
 mod paths;
 mod probe;
+mod released;
 mod reports;
 mod slos;
 mod state;
@@ -41,20 +42,19 @@ pub mod internal {
     pub use crate::ack::AckPage;
     pub use crate::charts::{RegionHistory, RoundTripHistory, RoundTripPoint};
     pub use crate::form::{Field, FormContent, FormPage, Input, Item, Section};
-    pub use crate::incidents::{IncidentDetailPage, IncidentFilters, MarkedIncidentsPage};
-    pub use crate::login::{InvitationPage, SsoLoginPage};
+    pub use crate::incidents::{IncidentFilters, IncidentView, IncidentsView};
+    pub use crate::login::{InvitationPage, LoginView};
     pub use crate::maintenance::MaintenancePage;
     pub use crate::manual::{Article, ManualPage};
-    pub use crate::mesh::MeshPageWithCauses;
+    pub use crate::mesh::MeshView;
     pub use crate::monitor::{
         MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe, Tab,
     };
-    pub use crate::overview::internal::DISPLAY_NAME;
-    pub use crate::overview::internal::FirstRunPage;
-    pub use crate::overview::internal::ONLY_CHECKS;
+    pub use crate::overview::row::OverviewRow;
     pub use crate::overview::sort::Sort;
+    pub use crate::overview::view::OverviewView;
     pub use crate::reports::{PastStatusPage, ReportPage};
-    pub use crate::slos::SloPageWithLogins;
+    pub use crate::slos::SloView;
 }
 
 pub use askama::Template;

@@ -4,7 +4,7 @@ use askama::Template;
 
 /// `GET /ui/login?next=PATH`. Its form posts `key`, `stay` and `next` to `/ui/login`.
 #[derive(Debug, Clone, Copy, Default, Template)]
-#[template(path = "login.html")]
+#[template(ext = "html", source = "{{ crate::released::login(self)|safe }}")]
 pub struct LoginPage<'a> {
     /// The page to open after logging in. The handler must check that it is a path under `/ui`.
     pub next: &'a str,
@@ -15,17 +15,17 @@ pub struct LoginPage<'a> {
     pub token: Option<&'a str>,
 }
 
-/// A [`LoginPage`] that offers single sign-on first.
+/// A [`LoginPage`] that can offer single sign-on first.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "login_sso.html")]
-pub struct SsoLoginPage<'a> {
+#[template(path = "login.html")]
+pub struct LoginView<'a> {
     /// The form for an API key.
     pub page: LoginPage<'a>,
-    /// The URL that starts the login.
-    pub url: &'a str,
+    /// The URL that starts single sign-on.
+    pub sso_url: Option<&'a str>,
 }
 
-impl<'a> std::ops::Deref for SsoLoginPage<'a> {
+impl<'a> std::ops::Deref for LoginView<'a> {
     type Target = LoginPage<'a>;
 
     fn deref(&self) -> &Self::Target {

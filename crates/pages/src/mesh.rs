@@ -53,7 +53,7 @@ fn last_message(agent: &Agent) -> Option<Time> {
 /// | `/ui/channels/{name}/test` | | `admin` |
 /// | `/ui/deliveries/{id}/retry` | none, which returns to this page | `admin` |
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "mesh.html")]
+#[template(ext = "html", source = "{{ crate::released::mesh(self)|safe }}")]
 pub struct MeshPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -73,29 +73,29 @@ pub struct MeshPage<'a> {
 
 /// A [`MeshPage`] that shows the causes of the agents' faults.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "mesh_with_causes.html")]
-pub struct MeshPageWithCauses<'a> {
+#[template(path = "mesh.html")]
+pub struct MeshView<'a> {
     /// The rest of the page.
     pub page: MeshPage<'a>,
     /// What the agents report about their resolvers and proxies.
-    pub detail: &'a api_types::agents::AgentListDetail,
+    pub detail: Option<&'a api_types::agents::AgentListDetail>,
     /// The coordinator's version.
-    pub version: &'a str,
+    pub version: Option<&'a str>,
 }
 
-impl MeshPageWithCauses<'_> {
-    fn is_outdated(&self, agent: &Agent) -> bool {
-        agent
-            .activity
-            .as_ref()
-            .is_some_and(|it| it.version != self.version)
+impl MeshView<'_> {
+    /// Returns the coordinator's version if the agent has another.
+    fn newer_version(&self, agent: &Agent) -> Option<&str> {
+        let own = &agent.activity.as_ref()?.version;
+        self.version.filter(|version| version != own)
     }
 
     fn network_note(&self, agent: &Agent) -> Option<&'static str> {
+        let detail = self.detail?;
         let notes = [
-            (&self.detail.dns_failing, "DNS fails"),
-            (&self.detail.proxy_failing, "Proxy fails"),
-            (&self.detail.proxied, "Proxied"),
+            (&detail.dns_failing, "DNS fails"),
+            (&detail.proxy_failing, "Proxy fails"),
+            (&detail.proxied, "Proxied"),
         ];
         notes
             .into_iter()
@@ -103,7 +103,7 @@ impl MeshPageWithCauses<'_> {
     }
 }
 
-impl<'a> std::ops::Deref for MeshPageWithCauses<'a> {
+impl<'a> std::ops::Deref for MeshView<'a> {
     type Target = MeshPage<'a>;
 
     fn deref(&self) -> &MeshPage<'a> {

@@ -12,10 +12,9 @@ use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
-use api_types::internal::REGION_PHASES;
+use api_types::internal::{REGION_PHASES, StatusDetail};
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
-use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::recipients::{Recipient, Recipients};
 use api_types::routes::Routes;
 use api_types::slos::SloStatus;
@@ -23,7 +22,7 @@ use api_types::status::Status;
 use api_types::transitions::Transition;
 use askama::Template;
 use model::MonitorDefinition;
-use model::internal::{ToolReview, Widget, WidgetReport, WidgetState};
+use model::internal::{ToolReview, Widget, WidgetState};
 
 use crate::charts::{Chart, Histogram, RegionHistory, RoundTripHistory};
 use crate::deploys::Named as _;
@@ -97,7 +96,7 @@ impl Range {
 /// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) or this page | | `probe` |
 /// | `/approve` | `fingerprint`, `comment`, `all` | `write` |
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ self.view()|safe }}")]
+#[template(ext = "html", source = "{{ crate::released::monitor(self)?|safe }}")]
 pub struct MonitorPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -139,6 +138,8 @@ pub struct MonitorPage<'a> {
 pub struct MonitorView<'a> {
     /// The other parts. Its `range` is ignored.
     pub page: MonitorPage<'a>,
+    /// The whole status, of which `page` has a part.
+    pub detail: &'a StatusDetail,
     /// The selected tab. Without one, the page has all parts.
     pub tab: Option<Tab>,
     /// The selected period.
@@ -155,12 +156,6 @@ pub struct MonitorView<'a> {
     pub reviews: &'a [&'a ToolReview],
     /// The monitor's active and future maintenance.
     pub maintenance: &'a [MaintenancePeriod],
-    /// The open network findings.
-    pub network_findings: &'a [NetworkFinding],
-    /// The target's addresses.
-    pub addresses: &'a [AddressStatus],
-    /// The latest report on the server's widgets.
-    pub widgets: Option<&'a WidgetReport>,
     /// The share of the period in which the monitor's state is known, in percent.
     pub observed_percent: Option<f64>,
     /// The latest and the usual routes.
@@ -198,9 +193,14 @@ impl MonitorView<'_> {
     }
 
     fn paths(&self) -> Option<Paths<'_>> {
-        let mut paths = Paths::of_status(self.status, self.network_findings);
+        let mut paths = Paths::of_status(self.status, &self.detail.network_findings);
         if let Some(routes) = self.routes {
-            paths.add_routes(routes, self.status, self.network_findings, self.frame);
+            paths.add_routes(
+                routes,
+                self.status,
+                &self.detail.network_findings,
+                self.frame,
+            );
         }
         paths.has_content().then_some(paths)
     }
@@ -216,6 +216,7 @@ impl MonitorView<'_> {
                 .iter()
                 .any(|vote| vote.agent == *agent)
                 || self
+                    .detail
                     .network_findings
                     .iter()
                     .any(|finding| finding.agents.contains(agent))
@@ -246,26 +247,6 @@ fn recipient_rows(recipients: &Recipients) -> Vec<(&'static str, &Recipient)> {
 }
 
 impl MonitorPage<'_> {
-    fn view(&self) -> MonitorView<'_> {
-        let period = Period::last(self.range.as_str(), self.frame.now);
-        MonitorView {
-            maintenance: &[],
-            network_findings: &[],
-            addresses: &[],
-            widgets: None,
-            observed_percent: None,
-            routes: None,
-            tab: None,
-            page: *self,
-            period: period.unwrap_or_default(),
-            regions: &[],
-            region_phases: None,
-            probes: None,
-            recipients: None,
-            reviews: &[],
-        }
-    }
-
     fn path(&self) -> String {
         format!("/ui/monitors/{}", encode(&self.status.monitor))
     }

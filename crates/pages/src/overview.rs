@@ -1,13 +1,13 @@
 //! The list of monitors, and the selection of the ones on a page.
 
 mod advice;
-pub(crate) mod internal;
 mod links;
+pub(crate) mod row;
 pub(crate) mod sort;
+pub(crate) mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::history::History;
 use api_types::incidents::Incident;
 use api_types::status::Status;
@@ -15,15 +15,12 @@ use askama::Template;
 use model::verdict::Verdict;
 use serde::Deserialize;
 
-use crate::charts::Days;
-use crate::format::{Moment as _, Number as _, Text as _};
+use crate::Frame;
 use crate::state::{State, Stateful as _, Tone};
-use crate::{Frame, Notice};
 use sort::Sort;
 
 /// Number of monitors on one page.
 pub const PAGE_SIZE: usize = 50;
-const MAX_REGION_COLUMNS: usize = 6;
 
 /// The states that monitors are counted and filtered by, in the order of the list. `None` is paused.
 const GROUPS: [Option<Verdict>; 10] = [
@@ -222,96 +219,9 @@ pub struct Row {
     pub days: Option<History>,
 }
 
-impl Row {
-    fn name(&self) -> &str {
-        self.labels
-            .get(internal::DISPLAY_NAME)
-            .unwrap_or(&self.status.monitor)
-    }
-
-    /// Returns the state in a region. The word is the median latency if the region is healthy.
-    fn cell(&self, region: &str) -> Option<State> {
-        let found = self
-            .status
-            .regions
-            .iter()
-            .find(|found| found.region == region)?;
-        Some(match (found.shown(), &found.latency) {
-            (state, Some(latency)) if state.tone == Tone::Up => Tone::Up.named(latency.p50_ms.ms()),
-            (state, _) => state,
-        })
-    }
-
-    /// Returns the first labels that are short enough to show and not yet in the filter, as `NAME=VALUE`.
-    fn chips(&self, query: &Query) -> impl Iterator<Item = String> {
-        let labels = self
-            .labels
-            .iter()
-            .filter(|(name, _)| *name != internal::DISPLAY_NAME && *name != internal::ONLY_CHECKS)
-            .map(|(name, value)| format!("{name}={value}"));
-        labels
-            .filter(|label| {
-                label.len() <= 32 && query.label.split(',').all(|it| it.trim() != label)
-            })
-            .take(2)
-    }
-
-    fn only_checks(&self) -> Option<&String> {
-        self.labels.get(internal::ONLY_CHECKS)
-    }
-
-    fn place(&self) -> Option<String> {
-        crate::paths::place(&self.status)
-    }
-
-    /// Returns how long the verdict has lasted, and its reason or a change to the tool list.
-    fn note(&self, now: &Time) -> String {
-        let (status, age) = (&self.status, self.status.since.until(now));
-        match status.reason.as_ref().filter(|_| !status.paused) {
-            Some(reason) => format!("{age} · {}", reason.phrase()),
-            None if status.contract_drift.is_some() => format!("{age} · tools changed"),
-            None => age,
-        }
-    }
-
-    /// Returns the host and port in parts, between which a line can break.
-    fn host_parts(&self) -> Vec<String> {
-        let url = &self.status.url;
-        let host = url.split('/').nth(2).unwrap_or(url).cut(48);
-        let (name, port) = host.split_at(host.rfind(':').unwrap_or(host.len()));
-        let parts = name.split_inclusive('.').chain([port]);
-        parts
-            .filter(|part| !part.is_empty())
-            .map(str::to_owned)
-            .collect()
-    }
-
-    fn is_new(&self) -> bool {
-        Days::is_by_minute(self.days.as_ref())
-    }
-
-    fn bars(&self, now: &Time) -> Days {
-        Days::new(self.days.as_ref(), *now)
-    }
-
-    /// Returns on how many days the probe success rests, if that is not all 30.
-    fn days_with_data(&self) -> Option<usize> {
-        let points = self.days.as_ref()?.points.iter();
-        let count = points
-            .filter(|point| point.summary.uptime.is_some())
-            .count();
-        (1..30).contains(&count).then_some(count)
-    }
-
-    fn probe_success(&self) -> String {
-        let share = self.days.as_ref().and_then(|days| days.total.uptime);
-        share.probe_success()
-    }
-}
-
 /// `GET /ui`, with the parameters of [`Query`].
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "overview.html")]
+#[template(ext = "html", source = "{{ crate::released::overview(self)?|safe }}")]
 pub struct OverviewPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -325,68 +235,4 @@ pub struct OverviewPage<'a> {
     pub incidents: &'a [Incident],
     /// Number of connected agents.
     pub agents: usize,
-}
-
-impl OverviewPage<'_> {
-    fn total(&self) -> usize {
-        self.selection.counts.iter().sum()
-    }
-
-    fn headline(&self) -> State {
-        let counts = &self.selection.counts;
-        let describe = |group: &usize| match (GROUPS[*group], counts[*group]) {
-            (Some(Verdict::Outage), count) => count.of("outage"),
-            (Some(Verdict::Partial), count) => count.of("partial outage"),
-            (Some(Verdict::Regional), count) => count.of("regional fault"),
-            (other, count) => format!("{} {}", count.grouped(), state(other).word.to_lowercase()),
-        };
-        let problems: Vec<_> = (0..UP).filter(|group| counts[*group] > 0).collect();
-        let words: Vec<_> = problems.iter().map(describe).collect();
-        match (problems.first(), counts[UP]) {
-            (Some(worst), _) => state(GROUPS[*worst]).tone.named(words.join(", ")),
-            (None, 0) => Tone::Paused.named("All monitors are paused or in maintenance"),
-            (None, _) if self.agents == 0 => Tone::Unknown.named("No current results"),
-            (None, up) if up == self.total() => Tone::Up.named("All monitors are up"),
-            (None, _) => Tone::Up.named("All active monitors are up"),
-        }
-    }
-
-    /// Returns the value of `verdict`, the state and the count of each group. The rarer states
-    /// are left out while no monitor has them.
-    fn groups(&self) -> impl Iterator<Item = (String, State, usize)> {
-        let groups = GROUPS.into_iter().zip(self.selection.counts);
-        let shown = groups.filter(|(group, count)| {
-            let rare = ["partial", "auth_walled", "rate_limited", "maintenance"];
-            *count > 0 || self.query.verdict == value(*group) || !rare.contains(&value(*group))
-        });
-        shown.map(|(group, count)| (value(group).to_owned(), state(group), count))
-    }
-
-    fn worst_incidents(&self) -> Vec<&Incident> {
-        let mut incidents: Vec<_> = self.incidents.iter().collect();
-        incidents.sort_by_key(|incident| incident.tone());
-        incidents.truncate(5);
-        incidents
-    }
-
-    /// Returns the regions that get a column, and the number of others. If they do not all fit,
-    /// those with the most problems are chosen.
-    fn regions(&self) -> (BTreeSet<&str>, usize) {
-        let mut problems = BTreeMap::<&str, usize>::new();
-        let all = self.rows.iter().flat_map(|row| &row.status.regions);
-        for region in all.filter(|it| it.reason.as_deref() != Some("no_agent")) {
-            *problems.entry(&region.region).or_default() +=
-                usize::from(region.state.tone() < Tone::Unknown);
-        }
-        let mut regions: Vec<_> = problems.into_iter().collect();
-        regions.sort_by_key(|(_, problems)| std::cmp::Reverse(*problems));
-        let shown = regions
-            .iter()
-            .take(MAX_REGION_COLUMNS)
-            .map(|(name, _)| *name);
-        (
-            shown.collect(),
-            regions.len().saturating_sub(MAX_REGION_COLUMNS),
-        )
-    }
 }

@@ -7,6 +7,7 @@ mod tests;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentWitness, WitnessState};
+use api_types::internal::StatusDetail;
 use api_types::internal::{Delay, added_delay};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::routes::Routes;
@@ -21,9 +22,14 @@ use crate::format::{Moment as _, Number as _, Text as _};
 use crate::state::{State, Stateful as _, Tone};
 use graph::{Graph, Kind};
 
-/// Returns the place in a status's scope in words, such as `provider aws and agent us-1`.
-pub(crate) fn place(status: &Status) -> Option<String> {
-    let scope = status.scope.as_deref().filter(|_| !status.paused)?;
+/// Returns where a fault is in words, such as `provider aws and agent us-1`.
+pub(crate) fn place(status: &StatusDetail) -> Option<String> {
+    // The scope is less precise.
+    let scope = status
+        .place
+        .as_ref()
+        .or(status.scope.as_ref())
+        .filter(|_| !status.paused)?;
     matches!(scope.split_once(':')?.0, "region" | "provider" | "agent")
         .then(|| scope.replace(':', " ").replace(" + ", " and "))
 }

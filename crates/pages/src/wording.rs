@@ -1,7 +1,8 @@
 //! Rewords stored text for display. Other releases read that text, so it cannot change at its source.
 
+use api_types::internal::FailedProbe;
 use model::Step;
-use model::internal::{failure, read_summary};
+use model::internal::{failure, without_codes};
 
 use crate::format::Text as _;
 
@@ -38,31 +39,28 @@ impl ShownError {
         }
     }
 
-    /// Rewords the summary of a failed probe. Any other summary is unchanged.
-    pub(crate) fn of_summary(summary: &str) -> Self {
-        let Some((step, reason, status, finding)) = read_summary(summary) else {
-            return Self::new(summary, "", None, None);
-        };
+    /// Rewords what a failed probe found.
+    pub(crate) fn of_probe(probe: &FailedProbe) -> Self {
+        let (step, status, finding) = (probe.step, probe.http_status, probe.finding.as_str());
+        let is_status =
+            |label: &str| status.is_some_and(|status| label.starts_with(&status.to_string()));
         let (call, finding) = match finding.split_once(": ") {
             Some((call, rest)) if call.starts_with("call ") => (format!(" ({call})"), rest),
             _ => (String::new(), finding),
         };
         let words = match finding.split_once(": ") {
-            Some((label, words)) if label == "isError" || status.is_some() => words,
+            Some((label, words)) if label == "isError" || is_status(label) => words,
             _ if finding.starts_with("isError") => "",
             _ => finding,
         };
-        let phrase = format!("{}{call}", failure(reason, status, Some(step)));
+        let phrase = format!("{}{call}", failure(probe.reason, status, Some(step)));
         Self::new(words, &phrase, status, Some(step))
     }
 }
 
 /// Returns a probe's summary without codes, for a list that already has the plain phrase.
 pub(crate) fn finding(summary: &str) -> String {
-    read_summary(summary).map_or_else(
-        || summary.to_owned(),
-        |(.., finding)| finding.replacen("isError: ", "", 1),
-    )
+    without_codes(summary).replacen("isError: ", "", 1)
 }
 
 /// Replaces labels such as `region:eu` with `region eu`.
@@ -98,9 +96,8 @@ mod tests {
                 "500 Oops",
                 "In response to tools/list",
             ),
-            ("another form", "another form", ""),
         ] {
-            let error = ShownError::of_summary(summary);
+            let error = ShownError::of_probe(&crate::released::failed_probe(summary).unwrap());
             assert_eq!((&*error.words, &*error.context), (words, context));
         }
     }

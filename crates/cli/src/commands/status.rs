@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use api_types::Lenient;
 use api_types::contract::Contract;
+use api_types::internal::StatusDetail;
 use api_types::status::{RegionStatus, Status};
 use api_types::statuses::OnlyChecks;
 use api_types::transitions::{Transition, TransitionList};
@@ -109,12 +110,11 @@ async fn one_monitor(args: &StatusArgs, monitor: &str) -> Result<String, Error> 
 
 /// Returns a monitor's status and its recent transitions as text.
 pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Error> {
-    let response = fetch(api, monitor).await?;
-    let status: Status = response.parse()?;
+    let status: StatusDetail = fetch(api, monitor).await?.parse()?;
     let mut text = render_details(&status);
     if !status.paused {
-        text += &findings::render(&response.parse()?);
-        text += &phases::render(&response.parse()?);
+        text += &findings::render(&status);
+        text += &phases::render(&status);
     }
     text.extend(depth_note(api, monitor).await);
     if status.contract_drift.is_some() {

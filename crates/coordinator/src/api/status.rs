@@ -1,23 +1,18 @@
 //! The handler that returns a monitor's current status.
 
-use std::collections::BTreeSet;
-
-use api_types::Time;
-use api_types::internal::{RegionWithPhases, ToolLatency};
+use api_types::internal::{FailingShare, StatusDetail, ToolLatency};
 use api_types::maintenance::Maintenance;
-use api_types::network_findings::{AddressStatus, NetworkFinding};
+use api_types::network_findings::NetworkFinding;
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
+use api_types::{Lenient, Time};
 use assessment::internal::{Concern, Symptom};
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
+use model::internal::WidgetReport;
 use model::internal::login::ONLY_LOGIN;
-use model::internal::{ErrorResult, WidgetReport};
 use model::monitor::{FieldError, OutageRule, WarningKind};
 use model::verdict::{Flag, Verdict};
-use schemars::JsonSchema;
-use serde::ser::Error as _;
-use serde::{Serialize, Serializer};
 use store::Store as _;
 use verdict::internal::PAUSED_EXPLANATION;
 use verdict::transition::{Share, sentence_with_share};
@@ -32,50 +27,6 @@ use crate::monitors::maintenance;
 use crate::monitors::warnings::unwatched_explanation;
 use crate::state::AppState;
 use crate::status::detail::MonitorDetail;
-
-/// The current status of a monitor.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Status")]
-pub(super) struct FullStatus {
-    #[serde(flatten, serialize_with = "without_regions")]
-    pub(super) status: Status,
-    /// Replaces the regions of `status`, whose type cannot gain a field.
-    #[schemars(skip)]
-    regions: Vec<RegionWithPhases>,
-    /// The share of probes that fail. Present only while the verdict is about a target that fails
-    /// some of its probes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    failing_share: Option<Share>,
-    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
-    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    place: Option<String>,
-    /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
-    network_findings: Vec<NetworkFinding>,
-    /// The target's IP addresses that agents have tried recently, with the state of each.
-    addresses: Vec<AddressStatus>,
-    /// The server's widgets as most agents see them. Absent unless the monitor sets `widgets` and has a current report.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    widgets: Option<Box<WidgetReport>>,
-    /// The tools that keep returning errors without `isError`. They do not affect the verdict. Absent if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    error_results: Vec<ErrorResult>,
-    /// The latency of each tool that was called recently. Absent if there are none. Agents up to release 0.6.0 do not time calls.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    tool_latency: Vec<ToolLatency>,
-    /// The kinds of warning that the monitor ignores. Absent if there are none.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    ignore_warnings: BTreeSet<WarningKind>,
-    /// The patterns of the tools whose changes it ignores. Absent if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    ignore_tools: Vec<String>,
-}
-
-fn without_regions<S: Serializer>(status: &Status, out: S) -> Result<S::Ok, S::Error> {
-    let value = serde_json::to_value(status).map_err(S::Error::custom)?;
-    let fields = value.as_object().into_iter().flatten();
-    out.collect_map(fields.filter(|(name, _)| *name != "regions"))
-}
 
 /// Returns sentences to append if changed tools or failing checks degrade the monitor. The evaluator
 /// knows only that a check fails.
@@ -134,7 +85,10 @@ fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> Stri
     String::new()
 }
 
-pub(super) async fn monitor(State(state): Shared, Id(id): Id) -> Result<Json<FullStatus>, Problem> {
+pub(super) async fn monitor(
+    State(state): Shared,
+    Id(id): Id,
+) -> Result<Json<StatusDetail>, Problem> {
     let monitor = state.store.monitor(&parse_id(&id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
     let twin = monitor.spec.twin.as_ref();
@@ -148,12 +102,13 @@ pub(super) async fn build(
     state: &AppState,
     monitor: &Monitor,
     view: MonitorDetail,
-) -> Result<FullStatus, Problem> {
+) -> Result<StatusDetail, Problem> {
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view).await?;
     let warnings = from_detail(state, monitor, &view);
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
     explanation.why += &notes(state, monitor, &view);
 
+    let failed_probes = view.failed_probes();
     let current = view.verdict;
     let evidence = current.evidence;
     let drift = view.contract.as_ref().and_then(contract::drift);
@@ -176,7 +131,7 @@ pub(super) async fn build(
             failing,
             independent: view.independent,
         }),
-        flags: flags.into_iter().map(Into::into).collect(),
+        flags: lenient(flags),
         contract_drift: drift,
         witnesses: Witnesses {
             assigned: view.witnesses.len(),
@@ -197,27 +152,28 @@ pub(super) async fn build(
         warnings: convert::field_errors(warnings),
         maintenance: explanation.maintenance,
         twin: explanation.twin,
-        regions: Vec::new(),
+        regions: view.regions,
     };
-    let regions = view.regions.into_iter().map(|status| RegionWithPhases {
-        phases: view.phases.get(&status.region).copied().unwrap_or_default(),
-        status,
-    });
     let summaries = state.monitors.status.summaries();
     let options = state.scheduling.assignments.options.get(&status.monitor);
-    Ok(FullStatus {
+    Ok(StatusDetail {
         status,
-        regions: regions.collect(),
-        failing_share: view.share,
+        phases: view.phases,
+        failing_share: view.share.map(failing_share),
+        failed_probes,
         place: view.place,
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
         addresses: view.addresses,
         tool_latency: view.tool_latency,
         widgets: widgets(state, monitor.id.as_str()),
-        error_results: summaries.error_results(monitor.id.as_str()),
-        ignore_warnings: options.ignore_warnings,
+        error_results: lenient(summaries.error_results(monitor.id.as_str())),
+        ignore_warnings: lenient(options.ignore_warnings),
         ignore_tools: options.ignore_tools,
     })
+}
+
+fn lenient<T>(values: impl IntoIterator<Item = T>) -> Vec<Lenient<T>> {
+    values.into_iter().map(Lenient::Known).collect()
 }
 
 fn widgets(state: &AppState, monitor: &str) -> Option<Box<WidgetReport>> {
@@ -349,6 +305,16 @@ fn explain_verdict(
         why,
         maintenance: active,
         twin,
+    }
+}
+
+fn failing_share(share: Share) -> FailingShare {
+    FailingShare {
+        failures: share.failures,
+        probes: share.probes,
+        step: share.step.into(),
+        reason: share.reason.into(),
+        http_status: share.http_status,
     }
 }
 

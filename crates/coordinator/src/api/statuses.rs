@@ -5,6 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use api_types::Time;
+use api_types::internal::StatusDetail;
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
 use axum::Extension;
 use axum::extract::State;
@@ -21,8 +22,7 @@ use super::listing::Listing;
 use super::monitors::parse_id;
 use super::problem::Problem;
 use super::query::{DEFAULT_LIMIT, Query, quoted};
-use super::status::{self, FullStatus};
-use super::{Shared, headers};
+use super::{Shared, headers, status};
 use crate::base::token_hash;
 use crate::fleet::regions::RegionFilter;
 use crate::state::AppState;
@@ -36,8 +36,8 @@ const BATCH_SIZE: usize = 250;
 /// Distinguishes a cursor from other Base64 text.
 const CURSOR_PREFIX: &str = "after:";
 
-pub(super) type Page = StatusList<FullStatus>;
-type Item = ListedStatus<FullStatus>;
+pub(super) type Page = StatusList<StatusDetail>;
+type Item = ListedStatus<StatusDetail>;
 
 pub(super) async fn list(
     State(state): Shared,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use api_types::Time;
-use api_types::internal::{PhasePercentiles, RegionPhases, ToolLatency};
+use api_types::internal::{FailedProbe, PhasePercentiles, RegionPhases, ToolLatency};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
 use model::{MonitorId, Outcome};
@@ -131,6 +131,23 @@ impl MonitorDetail {
             .max_by_key(|probe| probe.observed)?
             .facts()
             .http_status
+    }
+
+    /// Returns the agents' latest probes that failed, by agent.
+    pub(crate) fn failed_probes(&self) -> BTreeMap<String, api_types::Lenient<FailedProbe>> {
+        let failed = self.last_probes.iter().filter_map(|(agent, probe)| {
+            let Outcome::Failed(failure) = probe.outcome else {
+                return None;
+            };
+            let failed = FailedProbe {
+                step: failure.step,
+                reason: failure.reason,
+                http_status: probe.facts().http_status,
+                finding: model::internal::without_codes(probe.detail.as_deref()?).to_owned(),
+            };
+            Some((agent.clone(), failed.into()))
+        });
+        failed.collect()
     }
 
     /// Returns the issuer and the era from the newest probes that name one.

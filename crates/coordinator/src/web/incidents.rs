@@ -15,7 +15,7 @@ use axum::Extension;
 use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
-use pages::internal::{IncidentDetailPage, IncidentFilters, MarkedIncidentsPage};
+use pages::internal::{IncidentFilters, IncidentView, IncidentsView};
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
@@ -71,7 +71,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         monitor,
         next: next.as_deref(),
     };
-    visit.render(&MarkedIncidentsPage {
+    visit.render(&IncidentsView {
         page,
         false_alarms: &false_alarms,
         filters,
@@ -120,7 +120,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         trace: detail.trace.as_ref(),
         deploy: None,
     };
-    visit.render(&IncidentDetailPage {
+    visit.render(&IncidentView {
         page,
         contract: contract.as_ref(),
         failures: &detail.failures,

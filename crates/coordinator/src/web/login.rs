@@ -9,7 +9,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, header};
-use pages::internal::SsoLoginPage;
+use pages::internal::LoginView;
 use pages::{LoginPage, Template as _};
 use url::{Position, Url};
 
@@ -181,7 +181,7 @@ fn render(
 ) -> Result<Html<String>, Failure> {
     let ui = &state.features.ui;
     // The login's cookie must belong to the host to which the issuer redirects.
-    let html = match ui
+    let sso_url = match ui
         .external_url
         .as_ref()
         .filter(|_| ui.sso.is_some() && page.token.is_none())
@@ -189,12 +189,18 @@ fn render(
         Some(base) => {
             let path = format!("{}/ui/sso", base.as_str().trim_end_matches('/'));
             let prompt = if is_other_account { "login" } else { "" };
-            let url = with_query(&path, &[("next", page.next), ("prompt", prompt)]);
-            SsoLoginPage { page, url: &url }.render()
+            Some(with_query(
+                &path,
+                &[("next", page.next), ("prompt", prompt)],
+            ))
         }
-        None => page.render(),
+        None => None,
     };
-    html.map(Html).map_err(Failure::internal)
+    let sso_url = sso_url.as_deref();
+    LoginView { page, sso_url }
+        .render()
+        .map(Html)
+        .map_err(Failure::internal)
 }
 
 /// Shows the login form with an error.

@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use pages::MeshPage;
-use pages::internal::MeshPageWithCauses;
+use pages::internal::MeshView;
 use serde_json::json;
 use store::StoreError;
 use verdict::Panel;
@@ -51,10 +51,10 @@ async fn page(visit: Visit) -> Page {
         channels: dead.as_ref().map(|list| list.channels.as_slice()),
         dead_letters: dead.as_ref().map_or(&[], |list| &list.deliveries),
     };
-    visit.render(&MeshPageWithCauses {
+    visit.render(&MeshView {
         page,
-        detail: &detail,
-        version: &crate::control::upgrades::version(),
+        detail: Some(&detail),
+        version: Some(&crate::control::upgrades::version()),
     })
 }
 

@@ -6,21 +6,18 @@ use api_types::contract::LockFile;
 use api_types::deploys::DeployList;
 use api_types::history::History;
 use api_types::incidents::IncidentList;
-use api_types::internal::{ReviewedContract, StatusPhases};
+use api_types::internal::{ReviewedContract, StatusDetail};
 use api_types::maintenance::MaintenanceList;
 use api_types::monitors::Monitor;
-use api_types::network_findings::StatusFindings;
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
 use api_types::routes::Routes;
 use api_types::slos::{SloStatus, SloStatusList};
-use api_types::status::Status;
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
 use pages::internal::{MonitorView, Period, Phases, Tab};
 use pages::{MonitorPage, Notice, ProbePage, Range};
-use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
 use super::client::{decode, encode};
@@ -45,10 +42,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<St
 async fn page(visit: Visit, name: &str) -> Page {
     let (api, path) = (&visit.api, format!("/monitors/{}", encode(name)));
     let monitor: Monitor = api.get(&path).await?;
-    let status: Value = api.get(&format!("{path}/status")).await?;
-    let current = StatusPhases::deserialize(&status).map_err(Failure::internal)?;
-    let findings = StatusFindings::deserialize(&status).map_err(Failure::internal)?;
-    let status = status_with_place(status)?;
+    let status: StatusDetail = api.get(&format!("{path}/status")).await?;
     let period = period(&visit).await?;
     let tab = Tab::select(|name| visit.query.get(name)).map_err(Failure::bad_request)?;
     let charts = charts::load(&visit, &monitor.id, period).await?;
@@ -91,9 +85,7 @@ async fn page(visit: Visit, name: &str) -> Page {
     visit.render(&MonitorView {
         routes: routes.as_ref(),
         maintenance: &maintenance.periods,
-        network_findings: &findings.network_findings,
-        addresses: &findings.addresses,
-        widgets: findings.widgets.as_ref(),
+        detail: &status,
         observed_percent: observed(&visit, id, period).await,
         page,
         reviews: &reviews,
@@ -101,8 +93,7 @@ async fn page(visit: Visit, name: &str) -> Page {
         period,
         regions: &charts.regions,
         region_phases: Some(Phases {
-            current: &current.regions,
-            tools: &current.tool_latency,
+            tools: &status.tool_latency,
             history: &charts.phases,
             chosen: phases::chosen(&visit)?,
         }),
@@ -125,15 +116,6 @@ async fn routes(visit: &Visit, path: &str, tab: Tab) -> Option<Routes> {
         return None;
     }
     visit.api.get(&format!("{path}/traces")).await.ok()
-}
-
-/// Decodes a status for a page. [`Status`] cannot gain a field, so the place of a regional fault
-/// replaces its scope, which is less precise.
-pub(super) fn status_with_place(json: Value) -> Result<Status, Failure> {
-    let place = json["place"].as_str().map(str::to_owned);
-    let mut status = Status::deserialize(json).map_err(Failure::internal)?;
-    status.scope = place.or(status.scope);
-    Ok(status)
 }
 
 /// Returns the period that the query selects.

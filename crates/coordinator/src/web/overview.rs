@@ -9,9 +9,8 @@ use api_types::history::{History, HistorySummary};
 use api_types::incidents::IncidentList;
 use axum::Extension;
 use model::verdict::Verdict;
-use pages::OverviewPage;
-use pages::internal::{DISPLAY_NAME, ONLY_CHECKS, Sort};
-use pages::overview::{Entry, Query, Row, Selection};
+use pages::internal::{OverviewRow, OverviewView, Sort};
+use pages::overview::{Entry, Query, Selection};
 
 use super::cache::Cache;
 use super::visit::{Page, Visit, offset};
@@ -61,9 +60,15 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         // The monitor may have been deleted meanwhile.
         if let Some(status) = visit.api.find(&format!("/monitors/{name}/status")).await? {
             let days = days(&visit, name, reloads.contains(&name)).await;
-            rows.push(Row {
-                status: super::monitor::status_with_place(status)?,
-                labels: labels(&visit, name),
+            let summary = visit.state().monitors.status.summaries().get(name);
+            rows.push(OverviewRow {
+                status,
+                labels: summary
+                    .as_ref()
+                    .map(|row| Labels::clone(&row.monitor.labels))
+                    .unwrap_or_default(),
+                display_name: visit.display_name(name),
+                only_checks: summary.and_then(|row| visit.state().only_checks(&row)),
                 days,
             });
         }
@@ -73,37 +78,18 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     visit.retitle(&mut incidents.incidents);
     let url = visit.url("/ui", &PARAMETERS);
     let frame = visit.frame(&url).await?;
-    let page = OverviewPage {
+    let done = super::setup::checklist(&visit).await?;
+    let uncovered = super::setup::coverage::warning(&visit).await?;
+    visit.render(&OverviewView {
         frame,
         query: &query,
         selection: &selection,
         rows: &rows,
         incidents: &incidents.incidents,
         agents: visit.state().agents.fleet.connected(),
-    };
-    let done = super::setup::checklist(&visit).await?;
-    let uncovered = super::setup::coverage::warning(&visit).await?;
-    visit.render(&pages::internal::FirstRunPage {
-        page,
         done,
         uncovered: uncovered.as_deref(),
     })
-}
-
-/// Returns a monitor's labels, with its display name and its mark under their reserved keys.
-fn labels(visit: &Visit, name: &str) -> Labels {
-    let Some(row) = visit.state().monitors.status.summaries().get(name) else {
-        return Labels::new();
-    };
-
-    let mut labels = Labels::clone(&row.monitor.labels);
-    if let Some(shown) = visit.display_name(name) {
-        labels.insert(DISPLAY_NAME.to_owned(), shown);
-    }
-    if let Some(mark) = visit.state().only_checks(&row) {
-        labels.insert(ONLY_CHECKS.to_owned(), mark.label().to_owned());
-    }
-    labels
 }
 
 /// Selects from the monitors that the key may read, which are all unless `allowed` lists them.

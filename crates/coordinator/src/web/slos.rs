@@ -3,7 +3,7 @@
 use api_types::slos::{CheckedSlo, CheckedSloList};
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::SloPageWithLogins;
+use pages::internal::SloView;
 use pages::{SloPage, SlosPage};
 
 use super::client::{encode, with_query};
@@ -35,7 +35,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<St
     let url = visit.url(&format!("/ui/slos/{}", encode(&name)), &["month"]);
     let frame = visit.frame(&url).await?;
     let page = SloPage { frame, slo: &slo };
-    visit.render(&SloPageWithLogins { page, login_only })
+    visit.render(&SloView { page, login_only })
 }
 
 pub(super) async fn report(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {

@@ -45,7 +45,7 @@ impl IncidentFilters<'_> {
 /// `GET /ui/incidents?state=open|resolved&monitor=NAME&after=ID`. `open` includes acknowledged
 /// incidents.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "incidents.html")]
+#[template(ext = "html", source = "{{ crate::released::incidents(self)|safe }}")]
 pub struct IncidentsPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -62,7 +62,7 @@ pub struct IncidentsPage<'a> {
 /// An [`IncidentsPage`] that marks false alarms.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "incidents.html")]
-pub struct MarkedIncidentsPage<'a> {
+pub struct IncidentsView<'a> {
     /// The rest of the page.
     pub page: IncidentsPage<'a>,
     /// The IDs of the incidents that are false alarms.
@@ -71,7 +71,7 @@ pub struct MarkedIncidentsPage<'a> {
     pub filters: IncidentFilters<'a>,
 }
 
-impl<'a> std::ops::Deref for MarkedIncidentsPage<'a> {
+impl<'a> std::ops::Deref for IncidentsView<'a> {
     type Target = IncidentsPage<'a>;
 
     fn deref(&self) -> &Self::Target {
@@ -79,27 +79,13 @@ impl<'a> std::ops::Deref for MarkedIncidentsPage<'a> {
     }
 }
 
-impl MarkedIncidentsPage<'_> {
-    const fn chosen(&self) -> IncidentFilters<'_> {
-        self.filters
-    }
-
+impl IncidentsView<'_> {
     fn is_false_alarm(&self, incident: &Incident) -> bool {
         self.false_alarms.contains(&incident.id)
     }
 }
 
 impl IncidentsPage<'_> {
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    const fn is_false_alarm(&self, _: &Incident) -> bool {
-        false
-    }
-
-    #[expect(clippy::unused_self, reason = "the template calls it on both pages")]
-    fn chosen(&self) -> IncidentFilters<'_> {
-        IncidentFilters::default()
-    }
-
     fn url(&self, state: &str) -> String {
         format!(
             "/ui/incidents?state={}&monitor={}",

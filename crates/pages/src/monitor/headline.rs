@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::FieldError;
+use api_types::{FieldError, Lenient};
 use model::Step;
-use model::internal::{failure, read_summary};
+use model::internal::failure;
 use model::verdict::Flag;
 
 use super::{MonitorView, Tab};
@@ -32,12 +32,23 @@ impl MonitorView<'_> {
                 let Some(detail) = &probe.detail else {
                     continue;
                 };
+                let failed = self
+                    .detail
+                    .failed_probes
+                    .get(&probe.agent)
+                    .and_then(Lenient::known);
+                let mut error = failed.map_or_else(
+                    || ShownError::new(detail, "", None, None),
+                    ShownError::of_probe,
+                );
                 // Agents start with different requests, which does not make their errors differ.
-                let mut error = ShownError::of_summary(detail);
-                if let Some((Step::Discover | Step::Stream | Step::Initialize, reason, status, _)) =
-                    read_summary(detail)
+                if let Some(failed) = failed
+                    && matches!(
+                        failed.step,
+                        Step::Discover | Step::Stream | Step::Initialize
+                    )
                 {
-                    let kind = (reason, status, error.words.clone());
+                    let kind = (failed.reason, failed.http_status, error.words.clone());
                     error = opening_errors.entry(kind).or_insert(error).clone();
                 }
                 let key = (probe.outcome.tone(), error);
@@ -55,13 +66,16 @@ impl MonitorView<'_> {
 
     /// Returns the verdict's explanation without the error, if agents still report that error.
     pub(super) fn why(&self) -> String {
-        let probes = self.status.regions.iter().flat_map(|region| &region.agents);
-        let failures = probes.filter_map(|probe| read_summary(probe.detail.as_deref()?));
         let mut why = self.status.why.clone();
-        for (step, reason, status, _) in failures {
-            for status in [status, None] {
-                for step in [Some(step), None] {
-                    why = why.replace(&format!(" ({})", failure(reason, status, step)), "");
+        for failed in self
+            .detail
+            .failed_probes
+            .values()
+            .filter_map(Lenient::known)
+        {
+            for status in [failed.http_status, None] {
+                for step in [Some(failed.step), None] {
+                    why = why.replace(&format!(" ({})", failure(failed.reason, status, step)), "");
                 }
             }
         }

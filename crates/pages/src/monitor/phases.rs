@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::internal::{
-    ByPhase, REGION_PHASES, RegionWithPhases, ToolHistory, ToolLatency, ToolPercentiles,
+    ByPhase, REGION_PHASES, RegionPhases, StatusDetail, ToolHistory, ToolLatency, ToolPercentiles,
 };
 
 use super::breakdown::PhaseShare;
@@ -32,8 +32,6 @@ pub struct PhaseHistory {
 /// The phases on a monitor's page.
 #[derive(Debug, Clone, Copy)]
 pub struct Phases<'a> {
-    /// The regions of the status.
-    pub current: &'a [RegionWithPhases],
     /// The tools of the status.
     pub tools: &'a [ToolLatency],
     /// The page's period.
@@ -58,8 +56,8 @@ pub(super) struct ToolRow<'a> {
     pub(super) periods: [(&'static str, Option<ToolPercentiles>); 2],
 }
 
-fn medians(region: &RegionWithPhases) -> impl Iterator<Item = (&'static str, f64)> {
-    let phases = REGION_PHASES.into_iter().zip(region.phases.all());
+fn medians(region: RegionPhases) -> impl Iterator<Item = (&'static str, f64)> {
+    let phases = REGION_PHASES.into_iter().zip(region.all());
     phases.filter_map(|(class, phase)| Some((class, phase?.p50_ms)))
 }
 
@@ -117,24 +115,25 @@ impl<'a> Phases<'a> {
     pub(super) fn charted(&self) -> &'a [RegionHistory] {
         &self.history.phases[self.shown()]
     }
+}
 
-    pub(super) fn bar(&self, region: &RegionWithPhases) -> Vec<Segment> {
-        let sums = self
-            .current
-            .iter()
-            .map(|it| medians(it).map(|it| it.1).sum());
-        let longest = sums.fold(f64::EPSILON, f64::max);
-        let segments = medians(region).scan(0.0, |end, (class, ms)| {
-            let (start, width) = (*end, ms / longest);
-            *end += width;
-            Some(Segment {
-                class,
-                start,
-                width,
-            })
-        });
-        segments.collect()
-    }
+/// Returns a region's medians as a bar, on the scale of all regions.
+pub(super) fn bar(status: &StatusDetail, region: &str) -> Vec<Segment> {
+    let sums = status
+        .phases
+        .values()
+        .map(|phases| medians(*phases).map(|(_, ms)| ms).sum());
+    let longest = sums.fold(f64::EPSILON, f64::max);
+    let segments = medians(status.phases_of(region)).scan(0.0, |end, (class, ms)| {
+        let (start, width) = (*end, ms / longest);
+        *end += width;
+        Some(Segment {
+            class,
+            start,
+            width,
+        })
+    });
+    segments.collect()
 }
 
 impl super::MonitorView<'_> {
@@ -160,26 +159,20 @@ mod tests {
     #[test]
     fn bars_share_one_scale_and_skip_missing_phases() {
         let ms = |ms| json!({ "p50_ms": ms, "p95_ms": 999, "p99_ms": 999 });
-        let regions = [50, 300].map(|connect| {
+        let mut status = crate::tests::sample::status("docs", "up", 60);
+        status["regions"] = json!([("a", 50), ("b", 300)].map(|(region, connect)| {
             let phases = json!({ "connect": ms(connect), "server": ms(100) });
-            let region = json!({ "region": "a", "state": "ok", "agents": [], "phases": phases });
-            serde_json::from_value(region).unwrap()
-        });
-        let phases = Phases {
-            current: &regions,
-            tools: &[],
-            history: &PhaseHistory::default(),
-            chosen: None,
-        };
-        let bar = |at: usize| {
+            json!({ "region": region, "state": "ok", "agents": [], "phases": phases })
+        }));
+        let status = serde_json::from_value(status).unwrap();
+        let bar = |region| {
             Vec::from_iter(
-                phases
-                    .bar(&regions[at])
+                bar(&status, region)
                     .iter()
-                    .map(|it| (it.class, it.start, it.width)),
+                    .map(|part| (part.class, part.start, part.width)),
             )
         };
-        assert_eq!(bar(0), [("connect", 0.0, 0.125), ("server", 0.125, 0.25)]);
-        assert_eq!(bar(1), [("connect", 0.0, 0.75), ("server", 0.75, 0.25)]);
+        assert_eq!(bar("a"), [("connect", 0.0, 0.125), ("server", 0.125, 0.25)]);
+        assert_eq!(bar("b"), [("connect", 0.0, 0.75), ("server", 0.75, 0.25)]);
     }
 }

@@ -1,9 +1,10 @@
 //! Links that change one parameter of the overview and keep the others.
 
-use super::{OverviewPage, PAGE_SIZE, Selection};
+use super::view::OverviewView;
+use super::{PAGE_SIZE, Selection};
 use crate::format::encode;
 
-impl OverviewPage<'_> {
+impl OverviewView<'_> {
     /// Returns `path` with the filters and the order, after setting the parameter `changed`.
     fn url(&self, path: &str, changed: &str, value: &str) -> String {
         let current = [

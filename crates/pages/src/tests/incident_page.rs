@@ -7,7 +7,7 @@ use model::{Reason, Step};
 
 use super::site::{ALL_SCOPES, frame};
 use super::{PLAIN, sample};
-use crate::internal::{IncidentDetailPage, MarkedIncidentsPage};
+use crate::internal::{IncidentView, IncidentsView};
 use crate::{IncidentPage, IncidentsPage};
 
 fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
@@ -19,7 +19,7 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
         trace: None,
         deploy: None,
     };
-    IncidentDetailPage {
+    IncidentView {
         ignorable: &Default::default(),
         ended_logins: &[],
         hidden_deliveries: None,
@@ -71,7 +71,7 @@ fn list_marks_only_false_alarms() {
         monitor: "",
         next: None,
     };
-    let marked = MarkedIncidentsPage {
+    let marked = IncidentsView {
         filters: crate::internal::IncidentFilters::default(),
         page,
         false_alarms: &[42],

@@ -204,7 +204,7 @@ impl Site {
             sample::probes(self.decoder),
             sample::regions(self.decoder, page.histograms),
         );
-        let (current, history) = sample::phases(page.status, &regions);
+        let (mut detail, history) = sample::phases(page.status, &regions);
         let finding = (file == "monitor-regional").then(|| {
             self.decoder
                 .decode(sample::network_finding("slow_network", "ap"))
@@ -220,17 +220,17 @@ impl Site {
             },
         ] });
         let widgets = finding.is_some().then(|| self.decoder.decode(widgets));
+        detail.network_findings.extend(finding);
+        detail.addresses = addresses.unwrap_or_default();
+        detail.widgets = widgets;
         let view = internal::MonitorView {
             region_phases: Some(internal::Phases {
                 tools: &[],
-                current: &current,
                 history: &history,
                 chosen: None,
             }),
             maintenance: &[],
-            network_findings: finding.as_slice(),
-            addresses: addresses.as_deref().unwrap_or_default(),
-            widgets: widgets.as_ref(),
+            detail: &detail,
             observed_percent: Some(62.5),
             routes: None,
             reviews: &[],

@@ -1,18 +1,19 @@
 //! A monitor's network findings and addresses.
 
-use api_types::network_findings::{AddressStatus, NetworkFinding, StatusFindings};
+use api_types::internal::StatusDetail;
+use api_types::network_findings::{AddressStatus, NetworkFinding};
 
 use crate::table::{join, optional, prose, seconds, table, text, when};
 
 /// Returns what the monitor ignores, a paragraph for each finding, and a table of the addresses.
-pub(super) fn render(status: &StatusFindings) -> String {
+pub(super) fn render(status: &StatusDetail) -> String {
     let mut lines = String::new();
     for (noun, names) in [
-        ("warnings", &status.ignore_warnings),
-        ("tools", &status.ignore_tools),
+        ("warnings", join(&status.ignore_warnings, ", ")),
+        ("tools", join(&status.ignore_tools, ", ")),
     ] {
         if !names.is_empty() {
-            lines += &format!("\nignored {noun}: {}\n", join(names, ", "));
+            lines += &format!("\nignored {noun}: {names}\n");
         }
     }
     for finding in &status.network_findings {
@@ -61,7 +62,7 @@ fn address_row(status: &AddressStatus) -> [String; 6] {
 }
 
 /// Returns the text that follows the verdict's explanation in the list of monitors.
-pub(super) fn note(status: &StatusFindings) -> String {
+pub(super) fn note(status: &StatusDetail) -> String {
     if status.network_findings.is_empty() {
         return String::new();
     }
@@ -84,7 +85,7 @@ mod tests {
 
     #[test]
     fn shows_an_unknown_symptom_and_escapes_its_summary() {
-        let status = parse(&json!({ "network_findings": [{
+        let status = sample::status_with(&json!({ "network_findings": [{
             "symptom": "added_later", "since": "2026-01-01T00:00:00.5Z", "summary": "a\u{1b}[2J",
             "place": "region:eu + agent:us-1", "agents": ["eu-1", "us-1"], "addresses": ["192.0.2.1"],
         }] }));
@@ -99,7 +100,7 @@ network finding: added later from region eu and agent us-1, since 2026-01-01T00:
 
     #[test]
     fn lists_each_address_with_its_state() {
-        let status = parse(&json!({ "addresses": [
+        let status = sample::status_with(&json!({ "addresses": [
             { "address": "192.0.2.1", "state": "ok", "ok": ["a", "b"], "failing": [] },
             {
                 "address": "192.0.2.2", "state": "bad", "reason": "tcp_timeout",

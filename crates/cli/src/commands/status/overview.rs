@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::network_findings::StatusFindings;
-use api_types::status::Status;
+use api_types::internal::StatusDetail;
 use api_types::statuses::OnlyChecks;
 use model::internal::phrase_of_code;
 use model::verdict::Verdict;
-use serde::Deserialize as _;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::{findings, row, verdict_word};
@@ -32,9 +31,7 @@ enum Urgency {
 }
 
 pub(super) struct Entry {
-    status: Status,
-    /// The note about network findings, or nothing.
-    findings: String,
+    status: StatusDetail,
     only_checks: Option<OnlyChecks>,
 }
 
@@ -43,9 +40,8 @@ impl Entry {
         let json = Value::Object(status);
         let invalid = |_| Error::UnexpectedResponse("valid status");
         Ok(Self {
-            status: Status::deserialize(&json).map_err(invalid)?,
+            status: <StatusDetail as Deserialize>::deserialize(&json).map_err(invalid)?,
             only_checks: OnlyChecks::deserialize(&json["only_checks"]).ok(),
-            findings: findings::note(&StatusFindings::deserialize(&json).map_err(invalid)?),
         })
     }
 
@@ -71,7 +67,7 @@ impl Entry {
 
     /// Returns what deserves attention apart from the verdict.
     fn notes(&self) -> String {
-        let mut notes = self.findings.clone();
+        let mut notes = findings::note(&self.status);
         notes.extend(self.status.suspected_since.map(|_| " (failure suspected)"));
         notes.extend(
             self.status
@@ -122,11 +118,10 @@ pub(super) fn render(entries: Vec<Entry>) -> String {
 
 fn for_pipe(entries: Vec<Entry>) -> String {
     let mut rows = vec![["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"].map(str::to_owned)];
-    for mut entry in entries {
-        let mark = entry.mark();
-        entry.status.why += &entry.findings;
-        entry.status.why += &mark;
-        rows.push(row(&entry.status));
+    for entry in entries {
+        let [monitor, verdict, scope, since, url, why] = row(&entry.status);
+        let why = why + &prose(&(findings::note(&entry.status) + &entry.mark()));
+        rows.push([monitor, verdict, scope, since, url, why]);
     }
     table(&rows)
 }

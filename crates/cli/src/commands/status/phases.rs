@@ -1,11 +1,13 @@
 //! The tables of each region's time by phase, and of each tool's latency.
 
-use api_types::internal::{PhasePercentiles, REGION_PHASES, StatusPhases, ToolLatency};
+use api_types::internal::{
+    PhasePercentiles, REGION_PHASES, RegionPhases, StatusDetail, ToolLatency,
+};
 
 use crate::table::{optional, table, text};
 
 /// Returns the tables that have measurements.
-pub(super) fn render(status: &StatusPhases) -> String {
+pub(super) fn render(status: &StatusDetail) -> String {
     regions(status) + &tools(&status.tool_latency)
 }
 
@@ -27,8 +29,8 @@ fn tools(tools: &[ToolLatency]) -> String {
     format!("\nlatency by tool:\n{}", table(&rows))
 }
 
-fn regions(status: &StatusPhases) -> String {
-    if status.regions.iter().all(|it| it.phases.is_empty()) {
+fn regions(status: &StatusDetail) -> String {
+    if status.phases.values().all(RegionPhases::is_empty) {
         return String::new();
     }
     let row = |region, [dns, connect, tls, network, server]: [String; 5]| {
@@ -39,8 +41,11 @@ fn regions(status: &StatusPhases) -> String {
         REGION_PHASES.map(str::to_uppercase),
     )];
     for region in &status.regions {
-        let cells = region.phases.all().map(|it| optional(it.map(cell)));
-        rows.push(row(text(&region.status.region), cells));
+        let cells = status
+            .phases_of(&region.region)
+            .all()
+            .map(|it| optional(it.map(cell)));
+        rows.push(row(text(&region.region), cells));
     }
     format!("\ntime by phase, p50 / p95:\n{}", table(&rows))
 }
@@ -60,7 +65,7 @@ mod tests {
     #[test]
     fn table_appears_once_a_region_has_phases() {
         let render =
-            |it| super::render(&serde_json::from_value(json!({ "regions": [it] })).unwrap());
+            |region| super::render(&crate::sample::status_with(&json!({ "regions": [region] })));
         let mut region = json!({ "region": "eu", "state": "ok", "agents": [] });
         assert_eq!(render(region.clone()), "");
         let phase = |ms: f64| json!({ "p50_ms": ms, "p95_ms": 2.0 * ms, "p99_ms": 900 });

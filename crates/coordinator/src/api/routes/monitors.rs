@@ -125,7 +125,7 @@ pub(super) fn states() -> [Operation; 4] {
             "getStatus",
             "Get a monitor's verdict, its evidence and the state of each region.",
         )
-        .response::<status::FullStatus>(OK)
+        .response::<api_types::internal::StatusDetail>(OK)
         .errors(&[INVALID]),
         Operation::get(
             "/api/v1/monitors/{id}/recipients",

@@ -1,6 +1,6 @@
 //! Single probes, and the history of each region.
 
-use api_types::internal::{PhasePercentiles, RegionWithPhases};
+use api_types::internal::{PhasePercentiles, StatusDetail};
 use api_types::status::Status;
 use serde_json::json;
 
@@ -66,7 +66,7 @@ pub(in crate::tests) fn regions(decoder: Decoder, histograms: &[Histogram]) -> V
 pub(in crate::tests) fn phases(
     status: &Status,
     regions: &[RegionHistory],
-) -> (Vec<RegionWithPhases>, PhaseHistory) {
+) -> (StatusDetail, PhaseHistory) {
     let current = (0..).zip(&status.regions).map(|(index, region)| {
         let phases = [0.0, 20.0, 44.0, 60.0, 50.0].map(|ms| {
             let p50_ms = ms * f64::from(index);
@@ -76,12 +76,11 @@ pub(in crate::tests) fn phases(
                 p99_ms: p50_ms * 2.0,
             })
         });
-        RegionWithPhases {
-            status: region.clone(),
-            phases: phases.into(),
-        }
+        (region.region.clone(), phases.into())
     });
+    let mut detail = crate::released::status(status).unwrap();
+    detail.phases = current.collect();
     let mut history = PhaseHistory::default();
     history.phases[2] = regions.to_vec();
-    (current.collect(), history)
+    (detail, history)
 }

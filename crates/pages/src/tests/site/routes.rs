@@ -38,16 +38,17 @@ impl Site {
             .truncate(per_region);
         let routes = sample::routes(&["eu-1", "us-1", "eu-2", "ap-1"], 190, decoder.suffix);
         let routes = decoder.decode(routes);
+        let mut detail = crate::released::status(&decoder.decode(status)).unwrap();
+        detail.network_findings.push(decoder.decode(finding));
         let view = internal::MonitorView {
             page: MonitorPage {
-                status: &decoder.decode(status),
+                status: &detail,
                 ..view.page
             },
-            network_findings: &[decoder.decode(finding)],
+            detail: &detail,
             routes: Some(&routes),
             region_phases: Some(internal::Phases {
                 tools: &[],
-                current: &[],
                 history: &history,
                 chosen: None,
             }),

@@ -1,0 +1,136 @@
+//! The current type of a monitor's status. The API writes it, and the CLI and the web UI read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::internal::{ErrorResult, WidgetReport};
+use model::monitor::WarningKind;
+use model::{Reason, Step};
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
+use serde_json::{Value, json};
+
+use crate::Lenient;
+use crate::network_findings::{AddressStatus, NetworkFinding};
+use crate::phases::RegionPhases;
+use crate::status::Status;
+use crate::tool_latency::ToolLatency;
+
+// `remote` derives inherent functions that omit `phases`. Use the traits, which wrap them.
+// A new field needs `#[serde(default)]` unless it is an `Option`, because older coordinators omit it.
+/// The current status of a monitor.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(remote = "Self")]
+#[schemars(rename = "Status")]
+pub struct StatusDetail {
+    /// The fields of the first release.
+    #[serde(flatten)]
+    pub status: Status,
+    /// The phases of each region. The JSON has them in that region.
+    #[serde(skip)]
+    pub phases: BTreeMap<String, RegionPhases>,
+    /// The share of probes that fail. Present only while the verdict is about a target that fails
+    /// some of its probes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_share: Option<FailingShare>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+    /// The agents' latest probes that failed, by agent. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_probes: BTreeMap<String, Lenient<FailedProbe>>,
+    /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
+    #[serde(default)]
+    pub network_findings: Vec<NetworkFinding>,
+    /// The target's IP addresses that agents have tried recently, with the state of each.
+    #[serde(default)]
+    pub addresses: Vec<AddressStatus>,
+    /// The server's widgets as most agents see them. Absent unless the monitor sets `widgets` and has a current report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub widgets: Option<Box<WidgetReport>>,
+    /// The tools that keep returning errors without `isError`. They do not affect the verdict. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub error_results: Vec<Lenient<ErrorResult>>,
+    /// The latency of each tool that was called recently. Absent if there are none. Agents up to release 0.6.0 do not time calls.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tool_latency: Vec<ToolLatency>,
+    /// The kinds of warning that the monitor ignores. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "BTreeSet<WarningKind>")]
+    pub ignore_warnings: Vec<Lenient<WarningKind>>,
+    /// The patterns of the tools whose changes it ignores. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignore_tools: Vec<String>,
+}
+
+/// How many of the latest probes failed, counted over all agents and including confirmations.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailingShare {
+    /// Number of probes that failed.
+    pub failures: u32,
+    /// Number of probes since the failures began. Only the latest 128 or so count.
+    pub probes: u32,
+    /// The step at which most of them failed.
+    pub step: Lenient<Step>,
+    /// The most common reason.
+    pub reason: Lenient<Reason>,
+    /// The HTTP status of those failures, if it was a redirect or an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http_status: Option<u16>,
+}
+
+/// How a probe failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailedProbe {
+    /// The step that failed.
+    pub step: Step,
+    /// Why it failed.
+    pub reason: Reason,
+    /// The HTTP status, if it was a redirect or an error.
+    pub http_status: Option<u16>,
+    /// What the probe found, which can quote the server. It can be empty.
+    pub finding: String,
+}
+
+impl StatusDetail {
+    /// Returns the phases of a region.
+    #[must_use]
+    pub fn phases_of(&self, region: &str) -> RegionPhases {
+        self.phases.get(region).copied().unwrap_or_default()
+    }
+}
+
+impl std::ops::Deref for StatusDetail {
+    type Target = Status;
+
+    fn deref(&self) -> &Status {
+        &self.status
+    }
+}
+
+impl Serialize for StatusDetail {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        let mut fields =
+            Self::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
+        let written = fields["regions"].as_array_mut().into_iter().flatten();
+        for (written, region) in written.zip(&self.regions) {
+            written["phases"] = json!(self.phases_of(&region.region));
+        }
+        fields.serialize(output)
+    }
+}
+
+impl<'de> Deserialize<'de> for StatusDetail {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        let fields = Value::deserialize(input)?;
+        let mut detail = Self::deserialize(&fields).map_err(de::Error::custom)?;
+
+        let written = fields["regions"].as_array().into_iter().flatten();
+        for (written, region) in written.zip(&detail.status.regions) {
+            if let Ok(phases) = RegionPhases::deserialize(&written["phases"]) {
+                detail.phases.insert(region.region.clone(), phases);
+            }
+        }
+        Ok(detail)
+    }
+}

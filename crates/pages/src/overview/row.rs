@@ -1,0 +1,108 @@
+//! One monitor on the overview.
+
+use std::collections::BTreeMap;
+
+use api_types::Time;
+use api_types::history::History;
+use api_types::internal::StatusDetail;
+use api_types::statuses::OnlyChecks;
+
+use super::Query;
+use crate::charts::Days;
+use crate::format::{Moment as _, Number as _, Text as _};
+use crate::state::{State, Stateful as _, Tone};
+
+/// One monitor on the overview.
+#[derive(Debug, Clone)]
+pub struct OverviewRow {
+    /// Its status.
+    pub status: StatusDetail,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// The name that people see.
+    pub display_name: Option<String>,
+    /// The mark of a monitor that only lists tools or checks the login.
+    pub only_checks: Option<OnlyChecks>,
+    /// Its history, as [`Row::days`](super::Row::days) describes.
+    pub days: Option<History>,
+}
+
+impl OverviewRow {
+    pub(super) fn name(&self) -> &str {
+        self.display_name.as_ref().unwrap_or(&self.status.monitor)
+    }
+
+    /// Returns the state in a region. The word is the median latency if the region is healthy.
+    pub(super) fn cell(&self, region: &str) -> Option<State> {
+        let found = self
+            .status
+            .regions
+            .iter()
+            .find(|found| found.region == region)?;
+        Some(match (found.shown(), &found.latency) {
+            (state, Some(latency)) if state.tone == Tone::Up => Tone::Up.named(latency.p50_ms.ms()),
+            (state, _) => state,
+        })
+    }
+
+    /// Returns the first labels that are short enough to show and not yet in the filter, as `NAME=VALUE`.
+    pub(super) fn chips(&self, query: &Query) -> impl Iterator<Item = String> {
+        let labels = self
+            .labels
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        labels
+            .filter(|label| {
+                label.len() <= 32 && query.label.split(',').all(|it| it.trim() != label)
+            })
+            .take(2)
+    }
+
+    pub(super) fn place(&self) -> Option<String> {
+        crate::paths::place(&self.status)
+    }
+
+    /// Returns how long the verdict has lasted, and its reason or a change to the tool list.
+    pub(super) fn note(&self, now: &Time) -> String {
+        let (status, age) = (&self.status, self.status.since.until(now));
+        match status.reason.as_ref().filter(|_| !status.paused) {
+            Some(reason) => format!("{age} · {}", reason.phrase()),
+            None if status.contract_drift.is_some() => format!("{age} · tools changed"),
+            None => age,
+        }
+    }
+
+    /// Returns the host and port in parts, between which a line can break.
+    pub(super) fn host_parts(&self) -> Vec<String> {
+        let url = &self.status.url;
+        let host = url.split('/').nth(2).unwrap_or(url).cut(48);
+        let (name, port) = host.split_at(host.rfind(':').unwrap_or(host.len()));
+        let parts = name.split_inclusive('.').chain([port]);
+        parts
+            .filter(|part| !part.is_empty())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    pub(super) fn is_new(&self) -> bool {
+        Days::is_by_minute(self.days.as_ref())
+    }
+
+    pub(super) fn bars(&self, now: &Time) -> Days {
+        Days::new(self.days.as_ref(), *now)
+    }
+
+    /// Returns on how many days the probe success rests, if that is not all 30.
+    pub(super) fn days_with_data(&self) -> Option<usize> {
+        let points = self.days.as_ref()?.points.iter();
+        let count = points
+            .filter(|point| point.summary.uptime.is_some())
+            .count();
+        (1..30).contains(&count).then_some(count)
+    }
+
+    pub(super) fn probe_success(&self) -> String {
+        let share = self.days.as_ref().and_then(|days| days.total.uptime);
+        share.probe_success()
+    }
+}
