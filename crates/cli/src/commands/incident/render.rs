@@ -183,7 +183,7 @@ fn notified(detail: &IncidentDetail) -> String {
             || "queued, but no channel has accepted it".to_owned(),
             |at| {
                 format!(
-                    "a channel {} (this key cannot see which)",
+                    "a channel at {} (this key cannot see which)",
                     at.0.strftime("%T")
                 )
             },

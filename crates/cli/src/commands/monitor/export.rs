@@ -196,8 +196,8 @@ fn note_secrets(definitions: &Definitions) {
         .take(MAX_LISTED_VARIABLES)
     {
         style::eprint(&format!(
-            "warning: the name {name} fits several secrets, so all but the first have a number; before \
-             you set it, check in the file which URL would receive it\n"
+            "warning: several secrets would have the variable {name}, so all but the first are \
+             numbered; before you set one, check in the file which URL receives it\n"
         ));
     }
 }
