@@ -55,7 +55,7 @@ impl Capabilities {
     /// Returns the capabilities of a channel.
     #[must_use]
     pub fn of(spec: &ChannelSpec) -> Self {
-        descriptor(spec).capabilities()
+        descriptor(&spec.into()).capabilities()
     }
 
     /// Returns the capabilities of a channel that takes every kind of notification and needs no resends.
@@ -82,7 +82,7 @@ pub(crate) struct Pacing {
 
 impl Pacing {
     pub(crate) fn of(spec: &ChannelSpec) -> Self {
-        descriptor(spec).pacing()
+        descriptor(&spec.into()).pacing()
     }
 }
 

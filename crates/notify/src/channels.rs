@@ -12,8 +12,7 @@ mod teams;
 mod telegram;
 pub(crate) mod webhook;
 
-use resource::ChannelSpec;
-use resource::internal::GoogleChatSpec;
+use resource::internal::Channel;
 
 use crate::capabilities::{Capabilities, Pacing};
 use crate::context::Context;
@@ -75,7 +74,7 @@ pub(crate) trait Descriptor {
     fn places(&self) -> Vec<String>;
 
     /// Returns the effect of a change to `new`, which has the same type and shares a place.
-    fn partial_move(&self, _new: &ChannelSpec) -> Move {
+    fn partial_move(&self, _new: &Channel) -> Move {
         Move::default()
     }
 
@@ -86,35 +85,33 @@ pub(crate) trait Descriptor {
     }
 }
 
-pub(crate) fn descriptor(spec: &ChannelSpec) -> &dyn Descriptor {
+pub(crate) fn descriptor(spec: &Channel) -> &dyn Descriptor {
     match spec {
-        ChannelSpec::Slack(spec) => spec,
-        ChannelSpec::PagerDuty(spec) => spec,
-        ChannelSpec::Teams(spec) => spec,
-        ChannelSpec::Discord(spec) => spec,
-        ChannelSpec::Telegram(spec) => spec,
-        ChannelSpec::Ntfy(spec) => spec,
-        ChannelSpec::Email(spec) => spec,
-        ChannelSpec::Webhook(spec) => spec,
-        ChannelSpec::Alertmanager(spec) => spec,
+        Channel::Slack(spec) => spec,
+        Channel::PagerDuty(spec) => spec,
+        Channel::Teams(spec) => spec,
+        Channel::Discord(spec) => spec,
+        Channel::Telegram(spec) => spec,
+        Channel::Ntfy(spec) => spec,
+        Channel::Email(spec) => spec,
+        Channel::Webhook(spec) => spec,
+        Channel::Alertmanager(spec) => spec,
+        Channel::GoogleChat(spec) => spec,
     }
 }
 
-pub(crate) async fn send(spec: &ChannelSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
-    if let Some(spec) = GoogleChatSpec::within(spec) {
-        return google_chat::send(&spec, job).await;
-    }
-
+pub(crate) async fn send(spec: &Channel, job: &Job<'_>, state: &mut ChannelState) -> Sent {
     match spec {
-        ChannelSpec::Slack(spec) => slack::send(spec, job, state).await,
-        ChannelSpec::PagerDuty(spec) => pagerduty::send(spec, job, state).await,
-        ChannelSpec::Teams(spec) => teams::send(spec, job).await,
-        ChannelSpec::Discord(spec) => discord::send(spec, job).await,
-        ChannelSpec::Telegram(spec) => telegram::send(spec, job, state).await,
-        ChannelSpec::Ntfy(spec) => ntfy::send(spec, job, state).await,
-        ChannelSpec::Email(spec) => email::send(spec, job, state).await,
-        ChannelSpec::Webhook(spec) => webhook::send(spec, job, state).await,
-        ChannelSpec::Alertmanager(spec) => alertmanager::send(spec, job, state).await,
+        Channel::Slack(spec) => slack::send(spec, job, state).await,
+        Channel::PagerDuty(spec) => pagerduty::send(spec, job, state).await,
+        Channel::Teams(spec) => teams::send(spec, job).await,
+        Channel::Discord(spec) => discord::send(spec, job).await,
+        Channel::Telegram(spec) => telegram::send(spec, job, state).await,
+        Channel::Ntfy(spec) => ntfy::send(spec, job, state).await,
+        Channel::Email(spec) => email::send(spec, job, state).await,
+        Channel::Webhook(spec) => webhook::send(spec, job, state).await,
+        Channel::Alertmanager(spec) => alertmanager::send(spec, job, state).await,
+        Channel::GoogleChat(spec) => google_chat::send(spec, job).await,
     }
 }
 
@@ -219,7 +216,7 @@ mod tests {
         );
         assert_eq!((added.is_new, added.former), (true, None));
         let removed = edit(&mail, "to", json!(["a@h.example"]));
-        let Some(ChannelSpec::Email(former)) = removed.former else {
+        let Some(resource::ChannelSpec::Email(former)) = removed.former else {
             panic!("{removed:?}");
         };
         assert_eq!(

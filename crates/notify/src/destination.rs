@@ -1,6 +1,7 @@
 //! Decides whether two settings of a channel reach the same alerts.
 
 use resource::ChannelSpec;
+use resource::internal::Channel;
 use url::Url;
 
 use crate::channels::descriptor;
@@ -28,17 +29,18 @@ pub(crate) struct Move {
 
 impl Move {
     pub(crate) fn between(old: &ChannelSpec, new: &ChannelSpec) -> Self {
-        let before = descriptor(old).places();
-        let after = descriptor(new).places();
-        let is_same_type = old.channel_type() == new.channel_type();
+        let (old, new) = (Channel::from(old), Channel::from(new));
+        let before = descriptor(&old).places();
+        let after = descriptor(&new).places();
+        let is_same_type = old.service() == new.service();
         let overlaps = is_same_type && before.iter().any(|place| after.contains(place));
         if !overlaps {
             return Self {
                 is_new: true,
-                former: Some(old.clone()),
+                former: Some(old.into()),
             };
         }
-        descriptor(old).partial_move(new)
+        descriptor(&old).partial_move(&new)
     }
 
     /// Returns whether only credentials or details of the transport differ.

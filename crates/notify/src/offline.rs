@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use resource::ChannelSpec;
+use resource::internal::Channel;
 use serde_json::{Value, json};
 
 use crate::channels::{Sent, alertmanager, descriptor, pagerduty, webhook};
@@ -30,8 +31,9 @@ pub fn attempt(
     post: &mut dyn FnMut(&str, &Value) -> Reply,
 ) -> Attempt {
     let mut state = initial_state(spec, notification, state);
-    let mut request = |url: &str, body: &Value| respond(spec, post(url, body));
-    let sent = send(spec, notification, &mut state, now_ms, &mut request);
+    let channel = Channel::from(spec);
+    let mut request = |url: &str, body: &Value| respond(&channel, post(url, body));
+    let sent = send(&channel, notification, &mut state, now_ms, &mut request);
     if sent.is_ok() {
         state.accept(&notification.event);
     }
@@ -40,14 +42,14 @@ pub fn attempt(
 }
 
 fn send(
-    spec: &ChannelSpec,
+    spec: &Channel,
     notification: &Notification,
     state: &mut ChannelState,
     now_ms: u64,
     request: &mut dyn FnMut(&str, &Value) -> Sent<Response>,
 ) -> Sent {
     let message = Message::of(notification);
-    if let ChannelSpec::PagerDuty(spec) = spec {
+    if let Channel::PagerDuty(spec) = spec {
         for step in pagerduty::steps(spec, notification, &message, state) {
             request(&step.url, &step.body)?.check()?;
             step.confirm(state);
@@ -57,7 +59,7 @@ fn send(
     let secrets = spec.secrets();
     let url = secrets.get("/url").or_else(|| secrets.get("/urls/0"));
     let url = url.map_or("", |url| url.expose());
-    if matches!(spec, ChannelSpec::Webhook(_)) {
+    if matches!(spec, Channel::Webhook(_)) {
         for part in webhook::parts(notification, &Context::default(), state) {
             let body = serde_json::from_str(&part.body).unwrap_or_default();
             webhook::check(&request(url, &body)?)?;
@@ -65,7 +67,7 @@ fn send(
         }
         return Ok(());
     }
-    let body = if matches!(spec, ChannelSpec::Alertmanager(_)) {
+    let body = if matches!(spec, Channel::Alertmanager(_)) {
         alertmanager::body(notification, &message, state, now_ms)?
     } else {
         let (text, is_new_page) = (message.plain(usize::MAX), state.is_new_page());
@@ -74,7 +76,7 @@ fn send(
     request(url, &body)?.check()
 }
 
-fn respond(spec: &ChannelSpec, reply: Reply) -> Sent<Response> {
+fn respond(spec: &Channel, reply: Reply) -> Sent<Response> {
     let (status, retry_after) = reply.ok_or_else(|| Outcome::retry("no response in time"))?;
     Ok(Response {
         status: StatusCode::from_u16(status).map_err(|error| Outcome::retry(error.to_string()))?,

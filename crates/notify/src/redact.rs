@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use resource::ChannelSpec;
+use resource::internal::Channel;
 use url::Url;
 
 /// The maximum length of a receiver's text in an error, in characters.
@@ -18,7 +18,7 @@ const MIN_PART_BYTES: usize = 8;
 pub(crate) struct Redactor(Vec<String>);
 
 impl Redactor {
-    pub(crate) fn of(spec: &ChannelSpec) -> Self {
+    pub(crate) fn of(spec: &Channel) -> Self {
         let mut secrets = Vec::new();
         for secret in spec.secrets().values() {
             let secret = secret.expose();
@@ -112,7 +112,8 @@ mod tests {
 
     fn redactor(url: &str) -> Redactor {
         let spec = json!({ "type": "webhook", "url": url, "secrets": ["tk_t0kent0ken"] });
-        Redactor::of(&serde_json::from_value(spec).unwrap())
+        let spec: resource::ChannelSpec = serde_json::from_value(spec).unwrap();
+        Redactor::of(&Channel::from(&spec))
     }
 
     #[test]

@@ -61,9 +61,9 @@ fn merge<'a>(
         let mut recipient = wire::Recipient::new(state);
         recipient.channel = name.cloned();
         recipient.channel_type = channel.map(|channel| {
-            resource::internal::Service::of(&channel.spec)
-                .as_str()
-                .to_owned()
+            resource::internal::Channel::from(&channel.spec)
+                .service()
+                .to_string()
         });
         recipient.routes = Some(Vec::from_iter(found.route.clone()));
         recipient.after = found.after;

@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use dial::Dialer;
 use resource::ChannelSpec;
+use resource::internal::Channel;
 
 use crate::channels::{self, Job, descriptor};
 use crate::context::Context;
@@ -89,14 +90,15 @@ impl Sender {
         now_ms: u64,
     ) -> Attempt {
         let mut state = initial_state(spec, notification, state);
+        let channel = Channel::from(spec);
         let job = Job {
-            transport: Transport::new(self.dialer.clone(), self.proxy.clone(), spec, now_ms),
+            transport: Transport::new(self.dialer.clone(), self.proxy.clone(), &channel, now_ms),
             notification,
             context,
             message: Message::with(notification, context),
         };
-        let outcome = match Box::pin(channels::send(spec, &job, &mut state)).await {
-            Ok(()) => descriptor(spec).success(),
+        let outcome = match Box::pin(channels::send(&channel, &job, &mut state)).await {
+            Ok(()) => descriptor(&channel).success(),
             Err(failure) => failure,
         };
         if outcome.is_success() {
@@ -128,7 +130,7 @@ pub(crate) fn initial_state(
 
 /// Returns a hash of the settings that determine where stored message IDs are valid.
 fn destination(spec: &ChannelSpec) -> String {
-    let scope = descriptor(spec).message_id_scope();
+    let scope = descriptor(&spec.into()).message_id_scope();
     let identity = format!("{} {scope}", spec.channel_type());
     STANDARD_NO_PAD.encode(&digest(&SHA256, identity.as_bytes()).as_ref()[..6])
 }

@@ -9,7 +9,7 @@ use dial::{DialError, Dialer, Origin};
 use fetch::{Client, ClientOptions, Fetch, FetchError};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use model::Reason;
-use resource::ChannelSpec;
+use resource::internal::Channel;
 use serde_json::Value;
 use url::Url;
 
@@ -120,7 +120,7 @@ impl Transport {
     pub(crate) fn new(
         dialer: Dialer,
         proxy: Option<NotificationProxy>,
-        spec: &ChannelSpec,
+        spec: &Channel,
         now_ms: u64,
     ) -> Self {
         let mut redactor = Redactor::of(spec);

@@ -8,8 +8,8 @@ pub(crate) mod email;
 pub(crate) mod google_chat;
 mod ntfy;
 mod pagerduty;
+mod released;
 mod secrets;
-pub(crate) mod service;
 mod slack;
 mod teams;
 pub(crate) mod telegram;
@@ -19,7 +19,7 @@ mod webhook;
 use model::fields;
 use model::monitor::{FieldError, Secret};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::Serialize;
 use serde_json::{Map, Value};
 
 pub use self::alertmanager::AlertmanagerSpec;
@@ -28,7 +28,7 @@ pub use self::email::EmailSpec;
 use self::google_chat::GoogleChatSpec;
 pub use self::ntfy::NtfySpec;
 pub use self::pagerduty::PagerDutySpec;
-use self::service::Service;
+pub use self::released::{ChannelSpec, ChannelType};
 pub use self::slack::SlackSpec;
 pub use self::teams::TeamsSpec;
 pub use self::telegram::TelegramSpec;
@@ -41,7 +41,7 @@ const MAX_FIELD_NAME: usize = 20;
 
 model::closed_words! {
     /// The service that a channel sends to.
-    pub enum ChannelType ("channel type") {
+    pub enum Service ("channel type") {
         /// Slack.
         Slack = "slack",
         /// PagerDuty Events API v2.
@@ -60,13 +60,16 @@ model::closed_words! {
         Webhook = "webhook",
         /// Prometheus Alertmanager.
         Alertmanager = "alertmanager",
+        /// Google Chat.
+        GoogleChat = "google_chat",
     }
 }
 
 /// A destination for notifications. `type` selects the service and the other fields.
-#[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]
-#[schemars(tag = "type", rename_all = "lowercase", transform = google_chat::describe)]
-pub enum ChannelSpec {
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "lowercase")]
+#[schemars(rename = "ChannelSpec")]
+pub enum Channel {
     /// Slack, through an incoming webhook or a bot token.
     Slack(SlackSpec),
     /// PagerDuty Events API v2.
@@ -85,6 +88,9 @@ pub enum ChannelSpec {
     Webhook(WebhookSpec),
     /// Prometheus Alertmanager.
     Alertmanager(AlertmanagerSpec),
+    /// A Google Chat webhook.
+    #[serde(rename = "google_chat")]
+    GoogleChat(GoogleChatSpec),
 }
 
 /// The rules that the spec of each channel type provides.
@@ -110,7 +116,7 @@ fn base_or<'a>(base_url: Option<&'a str>, default: &'a str) -> &'a str {
     base_url.unwrap_or(default).trim_end_matches('/')
 }
 
-impl ChannelType {
+impl Service {
     /// Returns whether people read the messages, and not a program.
     const fn is_for_people(self) -> bool {
         !matches!(self, Self::PagerDuty | Self::Webhook | Self::Alertmanager)
@@ -123,20 +129,21 @@ impl ChannelType {
     }
 }
 
-impl ChannelSpec {
-    /// Returns the service that the channel sends to. Google Chat counts as Slack.
+impl Channel {
+    /// Returns the service that the channel sends to.
     #[must_use]
-    pub const fn channel_type(&self) -> ChannelType {
+    pub const fn service(&self) -> Service {
         match self {
-            Self::Slack(_) => ChannelType::Slack,
-            Self::PagerDuty(_) => ChannelType::PagerDuty,
-            Self::Teams(_) => ChannelType::Teams,
-            Self::Discord(_) => ChannelType::Discord,
-            Self::Telegram(_) => ChannelType::Telegram,
-            Self::Ntfy(_) => ChannelType::Ntfy,
-            Self::Email(_) => ChannelType::Email,
-            Self::Webhook(_) => ChannelType::Webhook,
-            Self::Alertmanager(_) => ChannelType::Alertmanager,
+            Self::Slack(_) => Service::Slack,
+            Self::PagerDuty(_) => Service::PagerDuty,
+            Self::Teams(_) => Service::Teams,
+            Self::Discord(_) => Service::Discord,
+            Self::Telegram(_) => Service::Telegram,
+            Self::Ntfy(_) => Service::Ntfy,
+            Self::Email(_) => Service::Email,
+            Self::Webhook(_) => Service::Webhook,
+            Self::Alertmanager(_) => Service::Alertmanager,
+            Self::GoogleChat(_) => Service::GoogleChat,
         }
     }
 
@@ -151,6 +158,7 @@ impl ChannelSpec {
             Self::Email(spec) => spec,
             Self::Webhook(spec) => spec,
             Self::Alertmanager(spec) => spec,
+            Self::GoogleChat(spec) => spec,
         }
     }
 
@@ -165,17 +173,18 @@ impl ChannelSpec {
             Self::Email(spec) => spec,
             Self::Webhook(spec) => spec,
             Self::Alertmanager(spec) => spec,
+            Self::GoogleChat(spec) => spec,
         }
     }
 
     /// Reads the fields of a channel. Serde's tagged enums would lose the path of an invalid field.
-    pub(crate) fn decode(mut map: Map<String, Value>) -> Result<Self, FieldError> {
-        let types: Vec<&str> = Service::all().map(Service::as_str).collect();
+    fn decode(mut map: Map<String, Value>) -> Result<Self, FieldError> {
+        let types: Vec<&str> = Service::ALL.iter().map(|kind| kind.as_str()).collect();
         let Some(Value::String(word)) = map.remove("type") else {
             let detail = format!("is required; use one of: {}", types.join(", "));
             return Err(FieldError::new("/type", detail));
         };
-        let Some(channel_type) = Service::named(model::closed::spelling(&word, &types)) else {
+        let Ok(service) = model::closed::spelling(&word, &types).parse::<Service>() else {
             let hint = input::suggest::hint(&word, &types, "types");
             return Err(FieldError::new("/type", format!("unknown type; {hint}")));
         };
@@ -188,21 +197,19 @@ impl ChannelSpec {
         let fields = map.into_iter();
         let value = fields.map(|(name, value)| (without_secret(name), value));
         let value: Value = value.collect();
-        let spec = match channel_type {
-            Service::Released(ChannelType::Slack) => fields::read(value).map(Self::Slack),
-            Service::Released(ChannelType::PagerDuty) => fields::read(value).map(Self::PagerDuty),
-            Service::Released(ChannelType::Teams) => fields::read(value).map(Self::Teams),
-            Service::Released(ChannelType::Discord) => fields::read(value).map(Self::Discord),
-            Service::Released(ChannelType::Telegram) => fields::read(value).map(Self::Telegram),
-            Service::Released(ChannelType::Ntfy) => fields::read(value).map(Self::Ntfy),
-            Service::Released(ChannelType::Email) => fields::read(value).map(Self::Email),
-            Service::Released(ChannelType::Webhook) => fields::read(value).map(Self::Webhook),
-            Service::Released(ChannelType::Alertmanager) => {
-                fields::read(value).map(Self::Alertmanager)
-            }
-            Service::GoogleChat => fields::read(value).map(GoogleChatSpec::into_channel),
+        let spec = match service {
+            Service::Slack => fields::read(value).map(Self::Slack),
+            Service::PagerDuty => fields::read(value).map(Self::PagerDuty),
+            Service::Teams => fields::read(value).map(Self::Teams),
+            Service::Discord => fields::read(value).map(Self::Discord),
+            Service::Telegram => fields::read(value).map(Self::Telegram),
+            Service::Ntfy => fields::read(value).map(Self::Ntfy),
+            Service::Email => fields::read(value).map(Self::Email),
+            Service::Webhook => fields::read(value).map(Self::Webhook),
+            Service::Alertmanager => fields::read(value).map(Self::Alertmanager),
+            Service::GoogleChat => fields::read(value).map(Self::GoogleChat),
         };
-        let options: &[&str] = if channel_type.is_for_people() {
+        let options: &[&str] = if service.is_for_people() {
             &["ack_links", "time_zone"]
         } else {
             &["time_zone"]
@@ -210,12 +217,6 @@ impl ChannelSpec {
         let mut spec = spec
             .map_err(|error| error.with_valid_fields(options))
             .map_err(|error| field_error(&error))?;
-        if Service::of(&spec) != channel_type {
-            return Err(FieldError::new(
-                "/base_url",
-                "applies only with `token`; remove it",
-            ));
-        }
 
         // Secrets that were read from a file or pasted often end with a newline.
         for (_, secret) in spec.settings_mut().secrets_mut() {
@@ -235,13 +236,5 @@ fn without_secret(name: String) -> String {
         }
         _ if name.len() <= MAX_FIELD_NAME && !name.contains(char::is_numeric) => name,
         _ => "…".to_owned(),
-    }
-}
-
-impl<'de> Deserialize<'de> for ChannelSpec {
-    fn deserialize<D: serde::Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        Self::decode(Map::deserialize(input)?).map_err(|error| {
-            serde::de::Error::custom(format!("{}: {}", error.pointer, error.detail))
-        })
     }
 }

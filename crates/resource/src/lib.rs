@@ -35,8 +35,8 @@ pub use status_page::{ComponentSpec, StatusPageSpec};
 pub mod internal {
     pub use crate::channel::email::options::{MailOptions, OAuthClient};
     pub use crate::channel::google_chat::GoogleChatSpec;
-    pub use crate::channel::service::Service;
     pub use crate::channel::telegram::telegram_chat;
+    pub use crate::channel::{Channel, Service};
     pub use crate::file::{FullDefinition, KEEP_MONITORS, parse_for_apply, parse_with_options};
     pub use crate::options::page::{ComponentOptions, Logo};
     pub use crate::options::{OptionSet, Options, take_options};

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use self::page::ComponentOptions;
+use crate::channel::Channel;
 use crate::checks::Checks;
 use crate::spec::field_error;
 use crate::{Action, Effect, Kind, ResourceSet, Spec};
@@ -79,7 +80,9 @@ impl Options {
         if options.ack_links
             && let Spec::Channel(channel) = &spec
         {
-            channel.channel_type().check_ack_links(&mut checks);
+            Channel::from(channel)
+                .service()
+                .check_ack_links(&mut checks);
         }
         if let Some(Err(problem)) = options
             .time_zone

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use model::MonitorId;
 use model::monitor::{FieldChange, FieldError, Secret};
 
+use crate::channel::Channel;
 use crate::{Kind, Resource, ResourceSet, Spec};
 
 /// A resource to create or replace.
@@ -270,9 +271,9 @@ impl ResourceSet {
             problems.extend(channel.keep_secrets(stored).err().unwrap_or_default());
             // A stored channel may still deliver, so an unchanged file must still apply.
             if stored == Some(&*channel) {
-                warnings.extend(channel.retirement());
+                warnings.extend(Channel::from(&*channel).retirement());
             } else {
-                problems.extend(channel.retirement());
+                problems.extend(Channel::from(&*channel).retirement());
             }
         }
         if !problems.is_empty() {

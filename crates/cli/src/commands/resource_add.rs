@@ -51,7 +51,7 @@ pub(crate) struct AddChannelArgs {
 }
 
 fn channel_types() -> PossibleValuesParser {
-    PossibleValuesParser::new(Service::all().map(Service::as_str))
+    PossibleValuesParser::new(Service::ALL.iter().map(|service| service.as_str()))
 }
 
 /// Arguments of `parallax route add`.

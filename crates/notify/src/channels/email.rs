@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use lettre::address::Envelope;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue, Headers, To};
 use lettre::message::{Mailbox, Mailboxes};
-use resource::{ChannelSpec, EmailSpec};
+use resource::EmailSpec;
+use resource::internal::Channel;
 use url::Url;
 
 use super::{Descriptor, Job, Sent};
@@ -47,8 +48,8 @@ impl Descriptor for EmailSpec {
         self.to.iter().map(|to| address(to)).collect()
     }
 
-    fn partial_move(&self, new: &ChannelSpec) -> Move {
-        let ChannelSpec::Email(new) = new else {
+    fn partial_move(&self, new: &Channel) -> Move {
+        let Channel::Email(new) = new else {
             return Move::default();
         };
         let before = self.places();
@@ -62,7 +63,7 @@ impl Descriptor for EmailSpec {
         Move {
             // The previous mail server may have accepted the mails and lost them.
             is_new: after.iter().any(|to| !before.contains(to)) || host(self) != host(new),
-            former: (!to.is_empty()).then(|| ChannelSpec::Email(Self { to, ..new.clone() })),
+            former: (!to.is_empty()).then(|| Channel::Email(Self { to, ..new.clone() }).into()),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Telegram, through the Bot API.
 
 use http::StatusCode;
+use resource::TelegramSpec;
+use resource::internal::Channel;
 use resource::internal::telegram_chat;
-use resource::{ChannelSpec, TelegramSpec};
 use serde_json::{Value, json};
 
 use super::{Descriptor, Job, Sent};
@@ -56,8 +57,8 @@ impl Descriptor for TelegramSpec {
         vec![format!("{} {}", self.base(), self.chat_id)]
     }
 
-    fn partial_move(&self, new: &ChannelSpec) -> Move {
-        let ChannelSpec::Telegram(new) = new else {
+    fn partial_move(&self, new: &Channel) -> Move {
+        let Channel::Telegram(new) = new else {
             return Move::default();
         };
         Move {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use model::monitor::{FieldError, Secret, restore_secrets};
 
-use super::{ChannelSpec, Service};
+use super::Channel;
 
-impl ChannelSpec {
+impl Channel {
     /// Returns every secret that is set, by its JSON Pointer.
     #[must_use]
     pub fn secrets(&self) -> BTreeMap<String, Secret> {
@@ -16,11 +16,7 @@ impl ChannelSpec {
     }
 
     /// Replaces each redaction marker with the secret that `stored` has in the same field.
-    ///
-    /// # Errors
-    /// Returns an error for each marker that has no stored secret. Also fails if the channel would
-    /// send the secrets somewhere else, because a user who can edit a channel may not read them.
-    pub fn keep_secrets(&mut self, stored: Option<&Self>) -> Result<(), Vec<FieldError>> {
+    pub(super) fn keep_secrets(&mut self, stored: Option<&Self>) -> Result<(), Vec<FieldError>> {
         let moved = stored.and_then(|stored| self.changed_destination(stored));
         let stored = stored.map(Self::secrets).unwrap_or_default();
         restore_secrets(self.settings_mut().secrets_mut(), stored, moved)
@@ -32,7 +28,7 @@ impl ChannelSpec {
         let is_new_url = url != stored_url && url.is_some_and(|url| !url.is_hidden());
         let is_new_base = self.settings().base_url() != stored.settings().base_url();
         let fields = [
-            ("type", Service::of(self) != Service::of(stored)),
+            ("type", self.service() != stored.service()),
             ("base_url", is_new_base),
             ("url", is_new_url),
         ];

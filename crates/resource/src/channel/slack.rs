@@ -45,12 +45,7 @@ impl Settings for SlackSpec {
                 let detail = "applies only with `token`, because a webhook's URL determines where \
                               it posts; remove it";
                 checks.require(self.channel.is_none(), "/channel", detail);
-                let is_google_chat = self.base() == super::google_chat::BASE_URL;
-                checks.require(
-                    self.base_url.is_none() || is_google_chat,
-                    "/base_url",
-                    detail,
-                );
+                checks.require(self.base_url.is_none(), "/base_url", detail);
             }
             (None, Some(secret)) => {
                 token("/token", secret, checks);

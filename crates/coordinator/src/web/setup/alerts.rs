@@ -102,7 +102,9 @@ fn item<S>(
 }
 
 fn channel(spec: &ChannelSpec) -> String {
-    resource::internal::Service::of(spec).as_str().to_owned()
+    resource::internal::Channel::from(spec)
+        .service()
+        .to_string()
 }
 
 fn route(spec: &RouteSpec) -> String {

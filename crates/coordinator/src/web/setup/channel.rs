@@ -9,8 +9,8 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use pages::internal::{Field, Input};
-use resource::internal::{Options, Service};
-use resource::{ChannelSpec, ChannelType, RouteEvent};
+use resource::internal::{Channel, Options, Service};
+use resource::{ChannelSpec, RouteEvent};
 use serde_json::{Value, json};
 
 use self::types::{Description, PARTS, describe};
@@ -96,9 +96,14 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
 
 async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> Page {
     let old = spec_of::<ChannelSpec>(stored)?.map(|it| it.0);
-    let all = Vec::from_iter(Service::all().map(|kind| describe(kind, old.as_ref())));
+    let all = Vec::from_iter(
+        Service::ALL
+            .iter()
+            .map(|&kind| describe(kind, old.as_ref())),
+    );
     let types = options(
-        Service::all()
+        Service::ALL
+            .iter()
             .zip(&all)
             .map(|(kind, it)| (kind.as_str(), it.label)),
     );
@@ -142,9 +147,12 @@ async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> P
 }
 
 async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
-    let kind = Service::named(form.get("type"))
-        .ok_or_else(|| Failure::field("/type", "Choose one of the options."))?;
-    let old = spec_of::<ChannelSpec>(stored)?.filter(|(spec, _)| Service::of(spec) == kind);
+    let kind = form
+        .get("type")
+        .parse::<Service>()
+        .map_err(|_| Failure::field("/type", "Choose one of the options."))?;
+    let old =
+        spec_of::<ChannelSpec>(stored)?.filter(|(spec, _)| Channel::from(spec).service() == kind);
     let (old, mut options) = old
         .map(|(spec, options)| (Some(spec), options))
         .unwrap_or_default();
@@ -165,7 +173,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
             }
         }
     }
-    if kind == Service::Released(ChannelType::Email)
+    if kind == Service::Email
         && let Some(url) = smtp::read(form, stored, old.is_some())?
     {
         spec["url"] = url.into();

@@ -1,8 +1,8 @@
 //! The fields of each type of channel.
 
 use pages::internal::{Field, Input};
+use resource::ChannelSpec;
 use resource::internal::Service;
-use resource::{ChannelSpec, ChannelType};
 use serde_json::Value;
 
 use crate::web::form::field;
@@ -109,16 +109,16 @@ impl Description {
 pub(super) fn describe(kind: Service, stored: Option<&ChannelSpec>) -> Description {
     let is_app = matches!(stored, Some(ChannelSpec::Slack(it)) if it.token.is_some());
     let (label, required, optional, is_for_people): (_, &[Part], &[Part], _) = match kind {
-        Service::Released(ChannelType::Slack) if is_app => ("Slack", &[TOKEN, CHANNEL], &[], true),
-        Service::Released(ChannelType::Slack) => ("Slack", &[URL], &[], true),
-        Service::Released(ChannelType::PagerDuty) => ("PagerDuty", &[KEY], &[], false),
-        Service::Released(ChannelType::Teams) => ("Microsoft Teams", &[URL], &[], true),
-        Service::Released(ChannelType::Discord) => ("Discord", &[URL], &[], true),
-        Service::Released(ChannelType::Telegram) => ("Telegram", &[TOKEN, CHAT], &[], true),
-        Service::Released(ChannelType::Ntfy) => ("ntfy", &[URL], &[TOKEN], true),
-        Service::Released(ChannelType::Email) => ("Email", &[FROM, TO], &[], true),
-        Service::Released(ChannelType::Webhook) => ("Webhook", &[URL], &[SECRETS], false),
-        Service::Released(ChannelType::Alertmanager) => ("Alertmanager", &[URLS], &[], false),
+        Service::Slack if is_app => ("Slack", &[TOKEN, CHANNEL], &[], true),
+        Service::Slack => ("Slack", &[URL], &[], true),
+        Service::PagerDuty => ("PagerDuty", &[KEY], &[], false),
+        Service::Teams => ("Microsoft Teams", &[URL], &[], true),
+        Service::Discord => ("Discord", &[URL], &[], true),
+        Service::Telegram => ("Telegram", &[TOKEN, CHAT], &[], true),
+        Service::Ntfy => ("ntfy", &[URL], &[TOKEN], true),
+        Service::Email => ("Email", &[FROM, TO], &[], true),
+        Service::Webhook => ("Webhook", &[URL], &[SECRETS], false),
+        Service::Alertmanager => ("Alertmanager", &[URLS], &[], false),
         Service::GoogleChat => ("Google Chat", &[URL], &[], true),
     };
     Description {
