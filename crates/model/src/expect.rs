@@ -4,6 +4,7 @@
 //! other check.
 
 mod assertion;
+mod condition;
 mod origin;
 
 use std::collections::BTreeMap;
@@ -185,7 +186,7 @@ fn assertion_problems(assertions: &[Assertion], pointer: &str) -> Vec<FieldError
         problems.push(FieldError::new(format!("{pointer}/assert"), detail));
     }
     for (n, assertion) in assertions.iter().enumerate() {
-        if !assertion.has_condition() {
+        if assertion.conditions().all.is_empty() {
             let detail =
                 "has no condition; add exists, equals, contains, min, max, equals_path or min_path";
             problems.push(FieldError::new(format!("{pointer}/assert/{n}"), detail));
