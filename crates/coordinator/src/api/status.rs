@@ -11,7 +11,7 @@ use axum::extract::State;
 use model::Monitor;
 use model::internal::WidgetReport;
 use model::internal::login::ONLY_LOGIN;
-use model::monitor::{FieldError, OutageRule, WarningKind};
+use model::monitor::{OutageRule, WarningKind};
 use model::verdict::{Flag, Verdict};
 use store::Store as _;
 use verdict::internal::PAUSED_EXPLANATION;
@@ -19,12 +19,12 @@ use verdict::transition::{Share, sentence_with_share};
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
-use super::warnings::from_detail;
+use super::warnings::{from_detail, texts};
 use super::{Shared, contract, convert};
 use crate::credentials::login_state::login_url;
 use crate::diagnostics::traceroute;
 use crate::monitors::maintenance;
-use crate::monitors::warnings::unwatched_explanation;
+use crate::monitors::warnings::Warning;
 use crate::state::AppState;
 use crate::status::detail::MonitorDetail;
 
@@ -149,7 +149,7 @@ pub(super) async fn build(
         credential: credentials.view(&monitor.id, wall),
         wall: credentials.auth_check(&monitor.id),
         trace,
-        warnings: convert::field_errors(warnings),
+        warnings: convert::field_errors(texts(warnings)),
         maintenance: explanation.maintenance,
         twin: explanation.twin,
         regions: view.regions,
@@ -278,7 +278,7 @@ fn explain_verdict(
     state: &AppState,
     monitor: &Monitor,
     detail: &MonitorDetail,
-    warnings: &[FieldError],
+    warnings: &[Warning],
 ) -> Explanation {
     let current = &detail.verdict;
     let schedule = &state.monitors.maintenance.schedule;
@@ -293,9 +293,11 @@ fn explain_verdict(
     // It also keeps `up` for a while after the monitor has lost its agents.
     let is_stale = current.verdict == Verdict::Up && detail.witnesses.is_empty();
     if (is_stale || matches!(current.verdict, Verdict::Unknown | Verdict::AuthWalled))
-        && let Some(cause) = unwatched_explanation(warnings)
+        && let Some(cause) = warnings
+            .iter()
+            .find_map(|warning| warning.unwatched_cause.as_ref())
     {
-        why = cause;
+        why = format!("No agent can watch this monitor: {cause}");
     }
     let (twin, side) = detail.twin.clone().unzip();
     if let Some(side) = side.flatten() {

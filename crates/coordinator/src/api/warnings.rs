@@ -8,7 +8,7 @@ use store::StoreError;
 use verdict::{Panel, Witness};
 
 use crate::monitors::warnings::agents::{self, Watcher};
-use crate::monitors::warnings::{for_spec, selection, unwatched};
+use crate::monitors::warnings::{Warning, for_spec, selection, unwatched};
 use crate::resources::warnings::for_monitor;
 use crate::state::AppState;
 use crate::status::detail::{DetailRequest, MonitorDetail};
@@ -47,7 +47,10 @@ pub(super) async fn loads_and_warnings(
         }
         if let Some(members) = &members {
             let agents = assigner.preview(monitor, members);
-            return (load_with(agents.len()), preview(state, monitor, agents));
+            return (
+                load_with(agents.len()),
+                texts(preview(state, monitor, agents)),
+            );
         }
         // The caller may have stored a change already, so an unavailable replica must not fail it.
         let detail = if is_new(monitor) {
@@ -59,9 +62,13 @@ pub(super) async fn loads_and_warnings(
             Some(detail) => from_detail(state, monitor, &detail),
             None => preview(state, monitor, assigner.assignments.witnesses(&monitor.id)),
         };
-        (budgets.load(&monitor.id), warnings)
+        (budgets.load(&monitor.id), texts(warnings))
     });
     Ok(examined.collect())
+}
+
+pub(super) fn texts(warnings: Vec<Warning>) -> Vec<FieldError> {
+    warnings.into_iter().map(|warning| warning.text).collect()
 }
 
 /// Returns the warnings for a registered monitor, based on the agents assigned to it.
@@ -69,7 +76,7 @@ pub(super) fn from_detail(
     state: &AppState,
     monitor: &Monitor,
     detail: &MonitorDetail,
-) -> Vec<FieldError> {
+) -> Vec<Warning> {
     if monitor.spec.is_paused() {
         return Vec::new();
     }
@@ -84,7 +91,7 @@ pub(super) fn from_detail(
 }
 
 /// Returns the warnings for a monitor that would be assigned `witnesses`, before any probe.
-fn preview(state: &AppState, monitor: &Monitor, witnesses: Vec<Witness>) -> Vec<FieldError> {
+fn preview(state: &AppState, monitor: &Monitor, witnesses: Vec<Witness>) -> Vec<Warning> {
     let watchers = watchers(state, &witnesses);
     collect(state, monitor, witnesses, &watchers)
 }
@@ -94,14 +101,16 @@ fn collect(
     monitor: &Monitor,
     witnesses: Vec<Witness>,
     watchers: &[Watcher],
-) -> Vec<FieldError> {
+) -> Vec<Warning> {
     let spec = &state.scheduling.assignments.options.definition(monitor);
     let members = state.scheduling.assignments.members();
     let independent = Panel::new(witnesses.clone()).usual();
     let mut warnings = Vec::from_iter(selection::warning(spec, &members, !watchers.is_empty()));
     warnings.extend(agents::warnings(spec, watchers, independent));
-    warnings.extend(for_spec(spec, witnesses, has_twin(state, monitor)));
-    warnings.extend(for_monitor(&state.resources.snapshot(), monitor));
+
+    let mut others = for_spec(spec, witnesses, has_twin(state, monitor));
+    others.extend(for_monitor(&state.resources.snapshot(), monitor));
+    warnings.extend(others.into_iter().map(Warning::from));
     warnings
 }
 
@@ -117,7 +126,7 @@ fn watchers(state: &AppState, witnesses: &[Witness]) -> Vec<Watcher> {
 
 /// Returns a warning if the coordinator's own address policy prevents it from obtaining the
 /// monitor's access token.
-fn blocked_token_request(state: &AppState, monitor: &Monitor) -> Option<FieldError> {
+fn blocked_token_request(state: &AppState, monitor: &Monitor) -> Option<Warning> {
     let credentials = &state.monitors.credentials;
     let credential = credentials.view(&monitor.id, telemetry::clock::wall())?;
     let detail = credential.detail?;

@@ -27,20 +27,32 @@ pub(crate) fn problems(id: &MonitorId, spec: &MonitorSpec) -> Vec<FieldError> {
 
 /// Maximum number of names listed in a warning.
 const MAX_LISTED: usize = 8;
-/// The start of every warning about a monitor that gets no usable results.
-const UNWATCHED: &str = "no agent can watch this monitor";
 
-/// Returns the warning for a monitor that no agent can watch.
-pub(crate) fn unwatched(pointer: &str, cause: &str) -> FieldError {
-    FieldError::new(pointer, format!("{UNWATCHED}: {cause}"))
+/// A warning about a monitor.
+#[derive(Debug)]
+pub(crate) struct Warning {
+    pub(crate) text: FieldError,
+    /// Why no agent can watch the monitor, if the warning is about that.
+    pub(crate) unwatched_cause: Option<String>,
 }
 
-/// Returns the sentence that explains why no agent can watch a monitor, if one of its `warnings`
-/// reports that.
-pub(crate) fn unwatched_explanation(warnings: &[FieldError]) -> Option<String> {
-    let mut details = warnings.iter().map(|warning| &warning.detail);
-    let cause = details.find_map(|detail| detail.strip_prefix(UNWATCHED))?;
-    Some(format!("No agent can watch this monitor{cause}"))
+impl From<FieldError> for Warning {
+    fn from(text: FieldError) -> Self {
+        Self {
+            text,
+            unwatched_cause: None,
+        }
+    }
+}
+
+/// Returns the warning for a monitor that no agent can watch.
+pub(crate) fn unwatched(pointer: &str, cause: &str) -> Warning {
+    // The CLI of each release looks for this start.
+    let detail = format!("no agent can watch this monitor: {cause}");
+    Warning {
+        text: FieldError::new(pointer, detail),
+        unwatched_cause: Some(cause.to_owned()),
+    }
 }
 
 /// Joins the first [`MAX_LISTED`] names, and counts the rest.

@@ -10,7 +10,7 @@ use model::{Monitor, MonitorSpec, Outcome, Reason};
 use url::Host;
 use verdict::Witness;
 
-use super::{list, unwatched};
+use super::{Warning, list, unwatched};
 use crate::fleet::connections::Fleet;
 use crate::fleet::reports::AgentSettings;
 use crate::identity::roster::Location;
@@ -42,20 +42,16 @@ pub(crate) struct Watcher {
 }
 
 /// Returns the warnings about a monitor's agents, of which `independent` are independent witnesses.
-pub(crate) fn warnings(
-    spec: &MonitorSpec,
-    agents: &[Watcher],
-    independent: u32,
-) -> Vec<FieldError> {
+pub(crate) fn warnings(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> Vec<Warning> {
     let reach = reach_warning(spec, agents)
-        .or_else(|| unknown_allow_list(spec, agents))
-        .or_else(|| private_name(spec, agents));
-    let canaries = canary_warning(spec, agents, independent);
+        .or_else(|| unknown_allow_list(spec, agents).map(Warning::from))
+        .or_else(|| private_name(spec, agents).map(Warning::from));
+    let canaries = canary_warning(spec, agents, independent).map(Warning::from);
     reach.into_iter().chain(canaries).collect()
 }
 
 /// Returns a warning if all agents, or some because of their settings, give no usable results.
-fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
+fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<Warning> {
     let any_obstacle = |agent: &Watcher| agent.obstacle(spec).or_else(|| agent.absence());
     if agents.iter().all(|agent| any_obstacle(agent).is_some()) {
         return obstacles(spec, agents).map(|cause| unwatched("/url", &cause));
@@ -63,7 +59,7 @@ fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
     // An absent agent is not a property of this monitor, and has its own alert.
     let cause = by_cause(agents, |agent| agent.obstacle(spec))?;
     let detail = format!("some agents cannot watch this monitor: {cause}");
-    Some(FieldError::new("/url", detail))
+    Some(FieldError::new("/url", detail).into())
 }
 
 /// Lists the agents that give no usable results, with the causes and their fixes.
@@ -351,7 +347,7 @@ mod tests {
 
     fn details(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> String {
         let found = warnings(spec, agents, independent).into_iter();
-        found.map(|warning| warning.detail + "\n").collect()
+        found.map(|warning| warning.text.detail + "\n").collect()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::MonitorDefinition;
 use model::monitor::FieldError;
 
-use super::{list, unwatched};
+use super::{Warning, list, unwatched};
 use crate::fleet::regions::RegionFilter;
 use crate::scheduling::assignment::{Members, Selector};
 
@@ -18,7 +18,7 @@ pub(crate) fn warning(
     spec: &MonitorDefinition,
     members: &Members,
     has_agents: bool,
-) -> Option<FieldError> {
+) -> Option<Warning> {
     if members.locations.is_empty() {
         let cause = "no agents are enrolled; restart the coordinator with --local-agent, or \
                      add one with `parallax agents add`";
@@ -29,7 +29,7 @@ pub(crate) fn warning(
     let known: BTreeSet<&str> = all.map(|location| location.region.as_str()).collect();
     let unknown = unknown_regions(&filter, &known);
     if has_agents {
-        return unknown.map(|detail| FieldError::new("/regions", detail));
+        return unknown.map(|detail| FieldError::new("/regions", detail).into());
     }
     if !known.iter().any(|region| filter.allows(region)) {
         return unknown.map(|cause| unwatched("/regions", &cause));
