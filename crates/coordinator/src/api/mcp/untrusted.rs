@@ -25,7 +25,9 @@ pub(super) fn separate(value: &mut Value) {
         if !is_trusted(&name, &value) {
             untrusted.insert(name, value);
         } else if !value.is_null() {
-            if name != "labels" {
+            if let ("failed_probes", Value::Object(by_agent)) = (name.as_str(), &mut value) {
+                by_agent.values_mut().for_each(separate);
+            } else if name != "labels" {
                 separate(&mut value);
             }
             fields.insert(name, value);
@@ -60,12 +62,14 @@ mod tests {
         let mut value = json!({
             "verdict": "up", "labels": { "team": "a" }, "added_later": ["x"], "scope": null,
             "failures": [{ "at": at, "status": 500, "body": annotated, "headers": { "state": "x" } }],
+            "failed_probes": { "labels": { "finding": "x" } },
         });
         super::separate(&mut value);
         let untrusted = json!({ "body": annotated, "headers": { "state": "x" } });
         let expected = json!({
             "verdict": "up", "labels": { "team": "a" }, "untrusted": { "added_later": ["x"] },
             "failures": [{ "at": at, "status": 500, "untrusted": untrusted }],
+            "failed_probes": { "labels": { "untrusted": { "finding": "x" } } },
         });
         assert_eq!(value, expected);
     }
