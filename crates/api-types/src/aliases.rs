@@ -36,7 +36,7 @@ impl AliasKind {
     pub const fn label(self) -> &'static str {
         match self {
             Self::Hashed => "hashed_name",
-            Self::Short => "short_name",
+            Self::Short => "parallax_short_name",
         }
     }
 

@@ -243,7 +243,8 @@ async fn a_clone_gets_a_secret_only_for_the_same_server_and_an_unrestricted_key(
 #[tokio::test]
 async fn a_clone_gets_no_alias() {
     let (coordinator, browser) = start().await;
-    let labels = json!({ "hashed_name": "a-5f1c0e6a9b3d7c42", "short_name": "a", "team": "b" });
+    let labels =
+        json!({ "hashed_name": "a-5f1c0e6a9b3d7c42", "parallax_short_name": "a", "team": "b" });
     api(
         &coordinator,
         "PUT",
