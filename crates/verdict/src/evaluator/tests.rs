@@ -340,7 +340,16 @@ impl World {
         }
     }
 
-    /// Runs until `end`, in steps of 50 ms.
+    /// Returns the next multiple of 50 ms at which an event, a deadline, a heartbeat or `end` is due.
+    fn next_step(&self, end: Ms) -> Ms {
+        let heartbeat = (self.now + 1).next_multiple_of(15 * SECOND);
+        let events = self.events.iter().map(|(time, ..)| *time);
+        let due = events.fold(heartbeat.min(end), Ms::min);
+        let due = due.min(self.evaluator.poll_timeout());
+        due.max(self.now + 1).next_multiple_of(50)
+    }
+
+    /// Runs until `end`.
     fn run(&mut self, end: Ms) {
         while self.now < end {
             if self.now.is_multiple_of(15 * SECOND) {
@@ -377,7 +386,7 @@ impl World {
                 self.backoffs.push((self.now, pause));
             }
             self.evaluator.tell(&self.name, &mut self.mesh);
-            self.now += 50;
+            self.now = self.next_step(end);
         }
     }
 
