@@ -161,9 +161,18 @@ mod tests {
     /// Checks the thresholds on two scenarios of each kind.
     #[test]
     fn generated_scenarios_meet_the_thresholds() {
+        assert_thresholds(1..2);
+    }
+
+    #[test]
+    fn generated_scenarios_meet_the_thresholds_at_full_size() {
+        assert_thresholds(1..3);
+    }
+
+    fn assert_thresholds(seeds: std::ops::Range<u64>) {
         let mut score = Score::default();
         for kind in &KINDS {
-            for seed in 1..3 {
+            for seed in seeds.clone() {
                 let scenario = Scenario::of(kind, seed);
                 let outcomes = Replay::new(&mut scenario.play(), replay::Options::default()).run();
                 score.confirmations += outcomes.confirmations;

@@ -55,14 +55,15 @@ fn requested_seeds() -> Option<Range<u64>> {
 fn run(mode: Mode, default_seeds: Range<u64>) {
     let mut all = Summary::default();
     let requested_seeds = requested_seeds();
-    let regressions = REGRESSION_SEEDS
-        .iter()
-        .filter(|_| requested_seeds.is_none())
-        .copied();
     // The quick seeds are too few to contain every kind of event.
-    let must_be_eventful = requested_seeds.is_none() && default_seeds != QUICK_SEEDS;
-    let seeds = requested_seeds.clone().unwrap_or(default_seeds);
-    for seed in seeds.chain(regressions) {
+    let is_full = requested_seeds.is_none() && default_seeds != QUICK_SEEDS;
+    let regressions = match (is_full, &requested_seeds) {
+        (true, _) => &REGRESSION_SEEDS[..],
+        (false, None) => &REGRESSION_SEEDS[..1],
+        (false, Some(_)) => &[],
+    };
+    let seeds = requested_seeds.unwrap_or(default_seeds);
+    for seed in seeds.chain(regressions.iter().copied()) {
         match World::new(seed, mode, None).run() {
             Ok(summary) => all.add(&summary),
             Err(violation) => panic!(
@@ -72,7 +73,7 @@ fn run(mode: Mode, default_seeds: Range<u64>) {
         }
     }
     println!("{mode:?}\t{all}");
-    if must_be_eventful {
+    if is_full {
         // A simulation in which nothing happens would pass trivially.
         assert!(all.is_eventful(), "{all:?}");
     }

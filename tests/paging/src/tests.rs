@@ -23,7 +23,7 @@ use crate::{History, Promise, Receiver, Report, Setup, Slo, Step, generate, run,
 
 /// Number of seeds in the samples of `make test-long` and `make test`.
 const SAMPLE: u64 = 120;
-const QUICK_SAMPLE: u64 = 30;
+const QUICK_SAMPLE: u64 = 20;
 
 /// Plays a history, and panics with its trace if it breaks a promise.
 #[track_caller]
@@ -48,7 +48,7 @@ fn fleets() -> impl Iterator<Item = Setup> {
 
 #[test]
 fn seeded_histories_break_no_promise() {
-    check_seeds(QUICK_SAMPLE, 5);
+    check_seeds(QUICK_SAMPLE, 3);
 }
 
 #[test]

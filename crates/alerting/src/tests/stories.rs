@@ -98,14 +98,18 @@ fn congested(agents: &'static [&'static str], monitors: usize, delay_ms: u32, lo
 
 #[test]
 fn a_congested_agent_has_one_warning_that_names_it() {
+    assert_one_warning_about_the_agent(&[(3, 300, 0), (3, 0, 85)]);
+}
+
+#[test]
+fn a_congested_agent_has_one_warning_that_names_it_at_full_size() {
+    assert_one_warning_about_the_agent(&[(20, 300, 85), (20, 300, 40), (20, 0, 60)]);
+}
+
+/// Each case has the number of monitors, the delay and the loss.
+fn assert_one_warning_about_the_agent(cases: &[(usize, u32, u64)]) {
     for agents in FLEETS {
-        for (monitors, delay_ms, loss) in [
-            (20, 300, 85),
-            (20, 300, 40),
-            (3, 300, 0),
-            (3, 0, 85),
-            (20, 0, 60),
-        ] {
+        for &(monitors, delay_ms, loss) in cases {
             let mut world = congested(agents, monitors, delay_ms, loss);
             world.run_until(540).restart_tracker();
             assert!(

@@ -344,27 +344,37 @@ fn rejects_malicious_files_with_short_errors() {
         let list = vec![format!("*a{}", n - 1); 9].join(",");
         writeln!(merges, "a{n}: &a{n} {{<<: [{list}]}}").unwrap();
     }
-    let long = format!(
-        "a: &a {}\nb: [{}]",
-        "x".repeat(1 << 20),
-        "*a,".repeat(10_000)
-    );
     let table = [
         (Format::Yaml, laughs),
         (Format::Yaml, merges),
-        (Format::Yaml, long),
         (Format::Yaml, "a: &a [*a]".to_owned()),
         (Format::Yaml, "[".repeat(100_000)),
         (Format::Yaml, "- ".repeat(100_000)),
         (Format::Yaml, "? ".repeat(100_000)),
         (Format::Yaml, "!!a ".repeat(100_000)),
         (Format::Json, "[".repeat(1_000_000)),
-        (Format::Json, format!("[{}0]", "{\"\":0},".repeat(500_000))),
         (Format::Toml, format!("a={}", "[".repeat(100_000))),
         (Format::Toml, format!("a{}=1", ".a".repeat(1000))),
-        (Format::Toml, format!("a=[{}]", "{},".repeat(1_000_000))),
         (Format::Json, " ".repeat(MAX_FILE_BYTES + 1)),
     ];
+    assert_short_errors(table);
+}
+
+#[test]
+fn rejects_malicious_files_with_short_errors_at_full_size() {
+    let long = format!(
+        "a: &a {}\nb: [{}]",
+        "x".repeat(1 << 20),
+        "*a,".repeat(10_000)
+    );
+    assert_short_errors([
+        (Format::Yaml, long),
+        (Format::Json, format!("[{}0]", "{\"\":0},".repeat(500_000))),
+        (Format::Toml, format!("a=[{}]", "{},".repeat(1_000_000))),
+    ]);
+}
+
+fn assert_short_errors(table: impl IntoIterator<Item = (Format, String)>) {
     for (format, text) in table {
         let problem = read(&text, format).unwrap_err();
         assert!(problem.starts_with("file"), "{problem}");
