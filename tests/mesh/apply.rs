@@ -4,36 +4,21 @@ use std::path::Path;
 
 use model::file::{self, Format, Source};
 use serde_json::{Value, json};
+use support::cli::Run;
 use support::mesh::Coordinator;
-use support::process::binary;
 use support::wait;
-use tokio::process::Command;
 
 /// Runs `parallax apply` and returns its exit code, stdout and stderr.
 async fn apply(coordinator: &Coordinator, args: &[&str], stdin: &str) -> (i32, String, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let key = folder.path().join("key");
-    let input = folder.path().join("input");
-    std::fs::write(&key, &coordinator.key).unwrap();
-    std::fs::write(&input, stdin).unwrap();
-    let output = Command::new(binary("parallax"))
-        .args([
-            "apply",
-            "--api",
-            &format!("http://{}", coordinator.bound.http),
-        ])
-        .arg("--api-key-file")
-        .arg(&key)
-        .args(args)
+    let cli = coordinator
+        .cli()
         .env("APPLY_TOKEN", "s3cret")
-        .stdin(std::fs::File::open(&input).unwrap())
-        .output()
-        .await
-        .unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
-    assert!(!format!("{stdout}{stderr}").contains("s3cret"));
-    (output.status.code().unwrap(), stdout, stderr)
+        .file("input", stdin);
+    let mut command = cli.command([&["apply"], args].concat());
+    command.stdin(std::fs::File::open(cli.path("input")).unwrap());
+    let run = Run::from(command.output().await.unwrap());
+    assert!(!run.text().contains("s3cret"));
+    (run.status, run.stdout, run.stderr)
 }
 
 /// Checks that `stderr` starts with one warning for both monitors that the mesh has no agents.

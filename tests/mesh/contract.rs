@@ -2,13 +2,13 @@
 //! a coordinator that restarts.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use store::{Kind, MemoryStore, Store as _};
+use support::cli::Cli;
 use support::eventually;
 use support::mesh::{Agent, Coordinator};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
@@ -26,7 +26,7 @@ fn set_tool_description(server: &Server, description: &str) {
 }
 
 async fn agent(coordinator: &Coordinator, name: &str, folder: &Path) -> Daemon {
-    let mut command = Command::new(binary("parallax-agent"));
+    let mut command = support::process::command("parallax-agent");
     command.env("PARALLAX_TOKEN", coordinator.token(name, "eu").await);
     command.args(["--allow", "127.0.0.0/8", "--resolver", "127.0.0.1:9"]);
     command.arg("--state-dir").arg(folder.join(name));
@@ -35,24 +35,10 @@ async fn agent(coordinator: &Coordinator, name: &str, folder: &Path) -> Daemon {
 
 /// Runs `parallax contract` and returns its exit code, stdout and stderr.
 async fn cli(coordinator: &Coordinator, folder: &Path, args: &[&str]) -> (i32, String, String) {
-    let key = folder.join("key");
-    std::fs::write(&key, &coordinator.key).unwrap();
-    let output = tokio::process::Command::new(binary("parallax"))
-        .arg("contract")
-        .args(args)
-        .arg("--api")
-        .arg(format!("http://{}", coordinator.bound.http))
-        .arg("--api-key-file")
-        .arg(&key)
-        .env_remove("PARALLAX_LOG")
-        .env("LC_ALL", "C")
-        .output()
-        .await
-        .unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    let (out, err) = (text(output.stdout), text(output.stderr));
-    assert!(!out.contains(SECRET) && !err.contains(SECRET), "{out}{err}");
-    (output.status.code().unwrap(), out, err)
+    let cli = Cli::in_folder(folder).api(coordinator.bound.http, &coordinator.key);
+    let run = cli.run_args([&["contract"], args].concat()).await;
+    assert!(!run.text().contains(SECRET), "{run:?}");
+    (run.status, run.stdout, run.stderr)
 }
 
 async fn contract(coordinator: &Coordinator) -> Value {
@@ -175,7 +161,7 @@ async fn changed_description_is_drift_until_approved() {
         code == 1 && out.contains("security_relevant search /description"),
         "{out}"
     );
-    let probe = tokio::process::Command::new(binary("parallax"))
+    let probe = tokio::process::Command::from(support::process::command("parallax"))
         .args(["probe", &server.url(), "--output", "json", "--baseline"])
         .arg(&lock)
         .args(["--header", &format!("x-key: {SECRET}")])
@@ -299,7 +285,7 @@ async fn lock_file_in_the_spec_is_the_pinned_tool_list() {
     server.script(|script| script.tools = Some(vec![search("Searches")]));
     let folder = tempfile::tempdir().unwrap();
     let lock = folder.path().join("lock");
-    let written = tokio::process::Command::new(binary("parallax"))
+    let written = tokio::process::Command::from(support::process::command("parallax"))
         .args(["probe", &server.url(), "--write-baseline"])
         .arg(&lock)
         .output();

@@ -1,7 +1,6 @@
 //! Enrolment and revocation of agents.
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
 use support::eventually;
 use support::mesh::{Agent, Coordinator, config};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use testbed::server::{Dialect, Options, Server};
 use tokio::sync::mpsc::Sender;
 use tokio_rustls::TlsConnector;
@@ -49,7 +48,7 @@ async fn run_until_error(config: agent::Config) -> String {
 
 /// Starts an agent as a process, with its state and log in `folder`.
 pub(crate) fn process(folder: &Path, token: Option<&str>) -> Daemon {
-    let mut command = Command::new(binary("parallax-agent"));
+    let mut command = support::process::command("parallax-agent");
     command.env_remove("PARALLAX_TOKEN");
     command.envs(token.map(|token| ("PARALLAX_TOKEN", token)));
     command.args(["--allow", "127.0.0.0/8", "--resolver", "127.0.0.1:9"]);
@@ -217,7 +216,7 @@ async fn agent_works_with_a_clock_offset_of_an_hour() {
     let folder = tempfile::tempdir().unwrap();
     let mut agents = Vec::new();
     for (region, offset) in [("ahead", "+3600s"), ("behind", "-3600s")] {
-        let mut command = Command::new(binary("parallax-agent"));
+        let mut command = support::process::command("parallax-agent");
         command.env("LD_PRELOAD", &library).env("FAKETIME", offset);
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         let token = coordinator.token(region, region).await;

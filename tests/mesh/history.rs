@@ -5,7 +5,6 @@ use std::process::Output;
 
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use support::real::{fixture, installed, python};
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
@@ -58,14 +57,7 @@ async fn until_rolled_up(coordinator: &Coordinator) {
 
 /// Runs the CLI with the coordinator's admin key.
 async fn parallax(coordinator: &Coordinator, args: &[&str]) -> Output {
-    let folder = tempfile::tempdir().unwrap();
-    let key = folder.path().join("key");
-    std::fs::write(&key, &coordinator.key).unwrap();
-    let api = format!("http://{}", coordinator.bound.http);
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command.args(args).args(["--api", &api, "--api-key-file"]);
-    let output = command.arg(&key).env_remove("PARALLAX_LOG").output().await;
-    output.unwrap()
+    coordinator.cli().output(args).await
 }
 
 fn lines(text: &str) -> Vec<Value> {

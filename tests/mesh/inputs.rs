@@ -13,7 +13,6 @@ use std::process::Stdio;
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 
@@ -35,7 +34,7 @@ async fn run(command: &mut Command, stdin: &[u8]) -> Output {
 
 /// Runs a command of the CLI, which reads `key` from a pipe.
 async fn cli(coordinator: &Coordinator, args: &[&str], key: &[u8]) -> Output {
-    let mut command = Command::new(binary("parallax"));
+    let mut command = Command::from(support::process::command("parallax"));
     let api = format!("http://{}", coordinator.bound.http);
     command
         .args(args)
@@ -57,7 +56,7 @@ async fn monitors(coordinator: &Coordinator) -> Vec<Value> {
 async fn request_with_bearer_file(file: &Path) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/mcp", listener.local_addr().unwrap());
-    let mut command = Command::new(binary("parallax"));
+    let mut command = Command::from(support::process::command("parallax"));
     command.args(["probe", &url, "--bearer-file"]).arg(file);
     let receive = async {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -151,7 +150,7 @@ async fn try_file(
             cli(mesh, &["agents"], key.as_bytes()).await
         }
         Use::AgentSettings => {
-            let mut command = Command::new(binary("parallax-agent"));
+            let mut command = Command::from(support::process::command("parallax-agent"));
             command.args([
                 "check-config",
                 "--exporter-only",

@@ -2,28 +2,20 @@
 
 use axum::http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
+use support::cli::Cli;
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
 
 /// Returns the exit status and the output of the command.
 async fn probe(coordinator: &Coordinator, key: &str, args: &[&str]) -> (i32, String) {
-    let key_file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(key_file.path(), key).unwrap();
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command
-        .args(["monitor", "probe"])
-        .args(args)
-        .args(["--api", &format!("http://{}", coordinator.bound.http)])
-        .arg("--api-key-file")
-        .arg(key_file.path());
-    let output = command.output().await.unwrap();
-    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let cli = Cli::local().api(coordinator.bound.http, key);
+    let run = cli.run_args([&["monitor", "probe"], args].concat()).await;
+    let printed = run.text();
     for secret in [CLIENT.1, "access-token-", "planted-token"] {
         assert!(!printed.contains(secret), "{printed}");
     }
-    (output.status.code().unwrap(), printed)
+    (run.status, printed)
 }
 
 async fn create_key(coordinator: &Coordinator, scopes: &[&str], monitor: &str) -> String {

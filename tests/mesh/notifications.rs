@@ -3,7 +3,6 @@
 use serde_json::{Value, json};
 use support::eventually;
 use support::mesh::Coordinator;
-use support::process::binary;
 use support::wait;
 use testbed::receivers::{Receiver, Reply, Service};
 
@@ -56,13 +55,11 @@ async fn until_deliveries(coordinator: &Coordinator, query: &str, count: usize) 
 
 /// Runs `parallax channel` and returns its exit status and output.
 async fn channel(coordinator: &Coordinator, args: &[&str]) -> (i32, String) {
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command.arg("channel").args(args);
-    command.args(["--api", &format!("http://{}", coordinator.bound.http)]);
-    let output = command.env("PARALLAX_API_KEY", &coordinator.key).output();
-    let output = output.await.unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    (output.status.code().unwrap(), text)
+    let run = coordinator
+        .cli()
+        .run_args([&["channel"], args].concat())
+        .await;
+    (run.status, run.text())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use support::cli::Cli;
 use support::mesh::{Agent, Coordinator, config};
-use support::process::binary;
 use support::real::{RealServer, fixture, installed, installed_for_long_tests, node, python};
 use support::wait;
 use tokio::process::Command;
@@ -56,9 +56,7 @@ async fn assert_client_reports(real: &Path, url: &str, field: &str, text: &str) 
 
 /// Asserts whether `parallax probe --login-check` exits with 0.
 async fn assert_probe(url: &str, succeeds: bool) {
-    let mut command = Command::new(binary("parallax"));
-    command.args(["probe", url, "--login-check"]).env_clear();
-    let output = command.output().await.unwrap();
+    let output = Cli::local().output(["probe", url, "--login-check"]).await;
     // A crash, a usage error or a configuration error does not count as a detected failure.
     let has_probed = matches!(output.status.code(), Some(0 | 1 | 3..=6));
     assert!(has_probed, "{output:?}");

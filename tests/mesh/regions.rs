@@ -5,9 +5,10 @@ use std::path::Path as File;
 use std::process::Stdio;
 
 use serde_json::{Value, json};
+use support::cli::Cli;
 use support::eventually;
 use support::mesh::{Agent, Coordinator, config};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use support::wait;
 use testbed::decoy::Decoy;
 use testbed::proxy::{Fault, Path};
@@ -34,22 +35,11 @@ async fn until_ready(coordinator: &Coordinator, url: &str, regions: &[&str]) {
 
 /// Builds a `parallax probe` command with the coordinator's admin key.
 fn probe(coordinator: &Coordinator, folder: &File, args: &[&str]) -> Command {
-    let key = folder.join("key");
-    std::fs::write(&key, &coordinator.key).unwrap();
-    let mut command = Command::new(binary("parallax"));
-    command
-        .arg("probe")
-        .args(["--api", &format!("http://{}", coordinator.bound.http)])
-        .arg("--api-key-file")
-        .arg(&key)
-        .args(args)
+    let mut command = Cli::in_folder(folder)
+        .api(coordinator.bound.http, &coordinator.key)
         .env("MCP_TOKEN", "s3cret-of-the-target")
-        .env_remove("GITHUB_ACTIONS")
-        .env_remove("PARALLAX_LOG")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true);
+        .command([&["probe"], args].concat());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 

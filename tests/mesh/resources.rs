@@ -8,10 +8,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use support::http_client::{Response, send, send_with_headers};
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
-use tokio::process::Command;
 
 const FILE: &str = "
 monitors:
@@ -66,27 +64,14 @@ async fn add_monitor(to: &Coordinator, name: &str) {
 /// script of the editor. Returns the exit
 /// code, stdout and stderr.
 async fn parallax(to: &Coordinator, args: &str, text: &str) -> (i32, String, String) {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("key"), &to.key).unwrap();
-    std::fs::write(folder.path().join("a.yaml"), text).unwrap();
-    let output = Command::new(binary("parallax"))
-        .current_dir(folder.path())
-        .env_remove("SLACK_URL")
-        .env("VISUAL", "sh a.yaml")
-        .env("TMPDIR", folder.path())
-        .args(args.replace("FILE", "a.yaml").split(' '))
-        .args([
-            "--api",
-            &format!("http://{}", to.bound.http),
-            "--api-key-file",
-            "key",
-        ])
-        .output();
-    let output = output.await.unwrap();
-    let [stdout, stderr] =
-        [output.stdout, output.stderr].map(|out| String::from_utf8(out).unwrap());
-    assert!(!format!("{stdout}{stderr}").contains("s3cret"));
-    (output.status.code().unwrap(), stdout, stderr)
+    let cli = to.cli().file("a.yaml", text).env("VISUAL", "sh a.yaml");
+    let folder = cli.path("");
+    let run = cli
+        .env("TMPDIR", folder)
+        .run(&args.replace("FILE", "a.yaml"))
+        .await;
+    assert!(!run.text().contains("s3cret"));
+    (run.status, run.stdout, run.stderr)
 }
 
 /// Creates the resource `a`, then sets `field` to `value`.

@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 use support::eventually;
 use support::http_client::send;
 use support::mesh::Coordinator;
-use support::process::binary;
 use testbed::receivers::{Receiver, Reply, Service};
 
 const FILE: &str = "
@@ -43,15 +42,8 @@ pub(crate) async fn call(to: &Coordinator, method: &str, path: &str, body: &Valu
 /// Runs `parallax` in a directory whose `a.yaml` contains `file`. Returns the exit status and all
 /// output.
 pub(crate) async fn parallax(to: &Coordinator, args: &str, file: &str) -> (i32, String) {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("a.yaml"), file).unwrap();
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command.current_dir(folder.path()).args(args.split(' '));
-    command.args(["--api", &format!("http://{}", to.bound.http)]);
-    let output = command.env("PARALLAX_API_KEY", &to.key).output();
-    let output = output.await.unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    (output.status.code().unwrap(), text)
+    let run = to.cli().file("a.yaml", file).run(args).await;
+    (run.status, run.text())
 }
 
 /// Runs a command that must succeed, and returns its warnings about routing.

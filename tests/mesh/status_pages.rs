@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use store::{MemoryStore, Store as _};
 use support::http_client::{Response, client};
 use support::mesh::{Agent, Coordinator, config};
-use support::process::binary;
 use support::wait;
 use testbed::free_address;
 use testbed::server::{Dialect, Options, Server};
@@ -367,16 +366,7 @@ async fn page_show_warns_without_a_public_listener() {
     let mut page = page();
     page.as_object_mut().unwrap().remove("domain");
     call(&coordinator, "PUT", "status-pages/main", page).await;
-    let key = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&key, &coordinator.key).unwrap();
-    let output = tokio::process::Command::new(binary("parallax"))
-        .args(["page", "show", "main", "--api"])
-        .arg(format!("http://{}", coordinator.bound.http))
-        .arg("--api-key-file")
-        .arg(key.path())
-        .output()
-        .await
-        .unwrap();
+    let output = coordinator.cli().output(["page", "show", "main"]).await;
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
     assert!(

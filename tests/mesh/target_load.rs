@@ -4,10 +4,8 @@ use model::{EraPolicy, MonitorSpec, Profile};
 use serde_json::{Value, json};
 use support::Probe;
 use support::mesh::{Agent, Coordinator, config};
-use support::process::binary;
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
-use tokio::process::Command;
 
 const CONTACT: &str = "https://example.com/monitoring";
 const REGIONS: [&str; 3] = ["eu", "us", "ap"];
@@ -196,22 +194,7 @@ async fn monitors_over_the_origin_limit_are_throttled_and_reported() {
 
 /// Runs `parallax apply` on a JSON document and returns stdout and stderr.
 async fn apply(coordinator: &Coordinator, text: &str) -> (String, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let (key, file) = (folder.path().join("key"), folder.path().join("m.json"));
-    std::fs::write(&key, &coordinator.key).unwrap();
-    std::fs::write(&file, text).unwrap();
-    let output = Command::new(binary("parallax"))
-        .args(["apply", "--api"])
-        .arg(format!("http://{}", coordinator.bound.http))
-        .arg("--api-key-file")
-        .arg(&key)
-        .arg("-f")
-        .arg(&file)
-        .output()
-        .await
-        .unwrap();
-    let decode = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (stdout, stderr) = (decode(&output.stdout), decode(&output.stderr));
-    assert!(output.status.success(), "{stderr}");
-    (stdout, stderr)
+    let cli = coordinator.cli().file("m.json", text);
+    let run = cli.run("apply -f m.json").await.assert_status(0);
+    (run.stdout, run.stderr)
 }

@@ -6,23 +6,22 @@
 use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Output;
 
 use serde_json::{Value, json};
-use support::process::binary;
+use support::cli::Cli;
 use testbed::ca::{Ca, Flaw};
 use testbed::dns::NameServer;
 use testbed::oauth::{self, Walled};
 use testbed::server::{Dialect, Options, Server};
-use tokio::process::Command;
 
 const NAME: &str = "mcp.example.com";
 
 async fn run(args: &[&str]) -> Output {
-    let mut command = Command::new(binary("parallax"));
-    command.arg("probe").args(args);
-    command.env_clear().env("LANG", "C.UTF-8");
-    command.stdin(Stdio::null()).output().await.unwrap()
+    Cli::local()
+        .env("LANG", "C.UTF-8")
+        .output([&["probe"], args].concat())
+        .await
 }
 
 /// Runs `parallax probe`, checks its exit code and line width, and saves the report if requested.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use support::process::binary;
+use support::cli::Cli;
 use testbed::server::script::Script;
 use testbed::server::{Dialect, Options, Server};
 
@@ -56,18 +56,14 @@ impl Fixture {
     }
 
     async fn probe(&self, args: &[&str]) -> Run {
-        let output = tokio::process::Command::new(binary("parallax"))
-            .args(["probe", &self.server.url()])
-            .args(args)
-            .env_remove("PARALLAX_LOG")
-            .env("LC_ALL", "C")
-            .output()
-            .await
-            .unwrap();
+        let url = self.server.url();
+        let run = Cli::local()
+            .run_args([&["probe", &url], args].concat())
+            .await;
         Run {
-            code: output.status.code().unwrap(),
-            stdout: String::from_utf8(output.stdout).unwrap(),
-            stderr: String::from_utf8(output.stderr).unwrap(),
+            code: run.status,
+            stdout: run.stdout,
+            stderr: run.stderr,
         }
     }
 

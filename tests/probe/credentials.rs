@@ -4,11 +4,10 @@
 use std::io::Write as _;
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::process::Output;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use support::process::binary;
+use support::cli::Cli;
 use tempfile::TempDir;
 use testbed::ca::Ca;
 use testbed::oauth::{CLIENT, Flaw, Walled};
@@ -19,19 +18,11 @@ use tokio_rustls::TlsAcceptor;
 
 /// Runs `parallax` and asserts that its output contains no secret.
 async fn parallax(args: &[&str]) -> (Option<i32>, String, String) {
-    let output: Output = tokio::process::Command::new(binary("parallax"))
-        .args(args)
-        .env("CI_SECRET", CLIENT.1)
-        .env_remove("PARALLAX_LOG")
-        .output()
-        .await
-        .unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (out, err) = (text(&output.stdout), text(&output.stderr));
+    let run = Cli::local().env("CI_SECRET", CLIENT.1).run_args(args).await;
     for secret in [CLIENT.1, "access-token-", "refresh-token-"] {
-        assert!(!out.contains(secret) && !err.contains(secret), "{out}{err}");
+        assert!(!run.text().contains(secret), "{run:?}");
     }
-    (output.status.code(), out, err)
+    (Some(run.status), run.stdout, run.stderr)
 }
 
 async fn probe(walled: &Walled, args: &[&str]) -> (Option<i32>, String, String) {

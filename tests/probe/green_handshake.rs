@@ -7,11 +7,11 @@
 
 use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
-use std::process::{Output, Stdio};
+use std::process::Output;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::Value;
-use support::process::binary;
+use support::cli::Cli;
 use testbed::ca::{Ca, Flaw};
 use testbed::dns::NameServer;
 use testbed::hostile::{Behaviour, Hostile};
@@ -55,11 +55,10 @@ async fn probe(args: &[&str]) -> (i32, Value) {
 }
 
 async fn run(args: &[&str]) -> Output {
-    let mut command = Command::new(binary("parallax"));
-    command.arg("probe").args(args);
-    command.env_clear().env("LANG", "C.UTF-8");
-    command.stdin(Stdio::null()).kill_on_drop(true);
-    command.output().await.unwrap()
+    Cli::local()
+        .env("LANG", "C.UTF-8")
+        .output([&["probe"], args].concat())
+        .await
 }
 
 #[expect(clippy::print_stdout, reason = "PARALLAX_SHOW asks for this output")]

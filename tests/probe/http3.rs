@@ -5,11 +5,11 @@ mod peer;
 
 use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use dial::{AddressPolicy, Alpn, Origin};
 use model::{CheckId, EraPolicy, Outcome, Phase, Reason, Step};
-use support::process::binary;
+use support::cli::Cli;
 use support::{Probe, failure};
 use tempfile::NamedTempFile;
 use testbed::ca::{Ca, Flaw};
@@ -256,10 +256,7 @@ async fn advertised_http3_is_not_probed_by_default() {
 
 /// Runs `parallax probe` with `args`.
 async fn parallax(args: &[&str]) -> Output {
-    let mut command = Command::new(binary("parallax"));
-    command.arg("probe").args(args).env_clear();
-    let run = move || command.output().unwrap();
-    tokio::task::spawn_blocking(run).await.unwrap()
+    Cli::local().output([&["probe"], args].concat()).await
 }
 
 #[tokio::test]

@@ -7,13 +7,13 @@ pub(crate) mod overrides;
 
 use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use dial::{Alpn, Origin};
 use model::report::{CertificateFault as Fault, DifferenceKind, EdgeProvider, Tls};
 use model::{CheckId, Outcome, Phase, Reason, Report, Step};
+use support::cli::Cli;
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use support::{Probe, failure};
 use testbed::ca::{Ca, Chain, Flaw, PUBLISHED};
 use testbed::decoy::Decoy;
@@ -43,15 +43,9 @@ fn ips(texts: &[&str]) -> Vec<IpAddr> {
 
 /// Runs `parallax probe` with `args`.
 async fn parallax(args: Vec<String>) -> Output {
-    let run = move || {
-        Command::new(binary("parallax"))
-            .arg("probe")
-            .args(args)
-            .env_clear()
-            .output()
-            .unwrap()
-    };
-    tokio::task::spawn_blocking(run).await.unwrap()
+    Cli::local()
+        .output([vec!["probe".to_owned()], args].concat())
+        .await
 }
 
 fn words(text: &str) -> Vec<String> {

@@ -12,6 +12,7 @@ use std::process::{Output, Stdio};
 
 use model::Report;
 use serde_json::Value;
+use support::cli::Cli;
 use support::eventually;
 use support::mesh::Coordinator;
 use support::process::binary;
@@ -26,21 +27,8 @@ async fn server(dialect: Dialect) -> Server {
 
 /// Returns the command without the environment variables that change its behaviour.
 fn parallax(args: &[&str]) -> Command {
-    let mut command = Command::new(binary("parallax"));
-    command.args(args).kill_on_drop(true);
-    command.env("PARALLAX_CONFIG_DIR", "/dev/null");
-    for name in [
-        "CLICOLOR_FORCE",
-        "GITHUB_ACTIONS",
-        "KUBERNETES_SERVICE_HOST",
-        "PARALLAX_API",
-        "PARALLAX_API_KEY",
-        "PARALLAX_API_KEY_FILE",
-        "PARALLAX_LOG",
-    ] {
-        command.env_remove(name);
-    }
-    command.stdin(Stdio::null());
+    let cli = Cli::in_folder(env!("CARGO_MANIFEST_DIR").as_ref());
+    let mut command = cli.env("PARALLAX_CONFIG_DIR", "/dev/null").command(args);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }

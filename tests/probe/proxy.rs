@@ -4,14 +4,15 @@
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::Duration;
 
 use dial::{Origin, Proxy};
 use model::{Outcome, Phase, Reason, Report};
 use serde_json::json;
+use support::cli::Cli;
 use support::mesh::Coordinator;
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use support::{Probe, eventually};
 use testbed::ca::{Ca, Flaw};
 use testbed::connect_proxy::{ConnectProxy, Manner};
@@ -156,9 +157,13 @@ async fn targets_of_remote_origin_are_not_reached_through_a_proxy() {
 /// Runs `parallax probe` with only these environment variables. Returns its exit code and its
 /// output with line wrapping removed.
 fn parallax(url: &str, args: Args<'_>, variables: Variables<'_>) -> (Option<i32>, String) {
-    let mut command = Command::new(binary("parallax"));
-    command.env_clear().envs(variables.iter().copied());
-    let output = command.args(["probe", url]).args(args).output().unwrap();
+    let cli = Cli::local().envs(variables.iter().copied());
+    let output = cli
+        .command(["probe", url])
+        .as_std_mut()
+        .args(args)
+        .output()
+        .unwrap();
     let text = combined_output(&output);
     let words: Vec<&str> = text.split_whitespace().collect();
     (output.status.code(), words.join(" "))
@@ -272,7 +277,7 @@ async fn agent_uses_the_proxy_for_the_coordinator_but_not_for_probes() {
         &format!("{}\n", with_password(&proxy)),
     );
 
-    let mut command = Command::new(binary("parallax-agent"));
+    let mut command = support::process::command("parallax-agent");
     let token = coordinator.token("eu-1", "eu").await;
     command.env("PARALLAX_TOKEN", token);
     // The agent must ignore these variables.
@@ -312,7 +317,7 @@ async fn agent_uses_the_proxy_for_the_coordinator_but_not_for_probes() {
 
 /// Runs `check-config` for an in-memory agent.
 fn check_config(args: Args<'_>, variables: Variables<'_>) -> (bool, String) {
-    let mut command = Command::new(binary("parallax-agent"));
+    let mut command = support::process::command("parallax-agent");
     command.env_clear().envs(variables.iter().copied());
     command.args(["check-config", "--in-memory"]).args(args);
     let output = command.output().unwrap();
@@ -364,7 +369,7 @@ fn agent_settings_never_show_the_proxy_password() {
         assert!(!text.contains("hunter2"), "{args:?}: {text}");
     }
     // `--help` can show the values of environment variables.
-    let mut help = Command::new(binary("parallax-agent"));
+    let mut help = support::process::command("parallax-agent");
     let output = help.arg("--help").env("PARALLAX_LINK_PROXY", url).output();
     assert!(!combined_output(&output.unwrap()).contains("hunter2"));
 }

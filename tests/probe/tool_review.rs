@@ -1,23 +1,18 @@
 //! The findings about a tool list in `parallax probe`.
 
 use serde_json::{Value, json};
-use support::process::binary;
+use support::cli::Cli;
 use support::real::{installed, installed_for_long_tests, node};
 use testbed::dns::NameServer;
 use testbed::server::{Dialect, Options, Server};
 use tokio::process::Command;
 
 async fn run(url: &str, flags: &[&str]) -> String {
-    let mut command = Command::new(binary("parallax"));
-    let output = command
-        .env_clear()
-        .args(["probe", url])
-        .args(flags)
-        .output()
-        .await
-        .unwrap();
-    assert!(!output.stdout.is_empty(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    let run = Cli::local()
+        .run_args([&["probe", url], flags].concat())
+        .await;
+    assert!(!run.stdout.is_empty(), "{run:?}");
+    run.stdout
 }
 
 pub(crate) async fn probe(url: &str, flags: &[&str]) -> Value {

@@ -11,12 +11,11 @@ use model::internal::{Usage, WidgetReport, WidgetState};
 use probe::internal::{Template, WidgetUris, check_widgets};
 use serde_json::{Value, json};
 use support::Probe;
-use support::process::binary;
+use support::cli::Cli;
 use support::real::{RealServer, installed, node};
 use tempfile::NamedTempFile;
 use testbed::decoy::Decoy;
 use testbed::dns::NameServer;
-use tokio::process::Command;
 
 struct App {
     server: RealServer,
@@ -47,15 +46,9 @@ impl App {
 
     /// Returns whether the command succeeded, and its output.
     async fn run(&self, flags: &[&str]) -> (bool, String) {
-        let mut command = Command::new(binary("parallax"));
-        command
-            .env_clear()
-            .args(["probe", &self.url(), "--fail-on=degraded"]);
-        let output = command.args(flags).output().await.unwrap();
-        (
-            output.status.success(),
-            String::from_utf8(output.stdout).unwrap(),
-        )
+        let args = ["probe", &self.url(), "--fail-on=degraded"];
+        let run = Cli::local().run_args([&args, flags].concat()).await;
+        (run.status == 0, run.stdout)
     }
 
     async fn check(&self, flags: &[&str]) -> WidgetReport {

@@ -14,8 +14,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
+use support::rig::Rig;
 
-use crate::rig::Rig;
 use requests::{Request, operations};
 
 const SCOPES: [&str; 7] = [

@@ -8,10 +8,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use support::process::Daemon;
 use support::receiver::Receiver;
+use support::rig::{ALLOW, Canaries, Rig};
 use support::wait;
 
 use crate::reverse_proxy::{curl, write_certificate};
-use crate::rig::{ALLOW, Canaries, Rig};
 
 /// Runs this test again in a new network namespace. Returns `true` in that run.
 fn enter_namespace() -> bool {

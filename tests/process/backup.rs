@@ -15,7 +15,6 @@ use store::{Kind, Store as _};
 use store_rocksdb::RocksStore;
 use support::eventually;
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use support::real::installed_for_long_tests;
 use testbed::server::{Dialect, Options, Server};
 
@@ -33,7 +32,7 @@ fn spec(url: &str) -> Value {
 
 /// Runs a binary with only the given environment variables.
 async fn run(name: &str, args: &[&str], variables: &[(&str, &str)]) -> Output {
-    let mut command = tokio::process::Command::new(binary(name));
+    let mut command = tokio::process::Command::from(support::process::command(name));
     command.args(args).env_clear();
     command.envs(variables.iter().copied());
     command.output().await.unwrap()
@@ -435,11 +434,12 @@ async fn key_rotation_can_be_killed_at_any_time() {
     }
     let stopped = coordinator.stop().await;
     for ms in (0..200).step_by(10) {
-        let mut rotation = tokio::process::Command::new(binary("parallax-coordinator"))
-            .args(["rotate-key", "--data-dir", data.to_str().unwrap()])
-            .stdout(std::process::Stdio::null())
-            .spawn()
-            .unwrap();
+        let mut rotation =
+            tokio::process::Command::from(support::process::command("parallax-coordinator"))
+                .args(["rotate-key", "--data-dir", data.to_str().unwrap()])
+                .stdout(std::process::Stdio::null())
+                .spawn()
+                .unwrap();
         // This delay sets the moment of the kill.
         tokio::time::sleep(Duration::from_millis(ms)).await;
         rotation.kill().await.unwrap();

@@ -23,21 +23,13 @@ struct Fixture {
 impl Fixture {
     async fn open() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let (grpc, http) = (free_address().to_string(), free_address().to_string());
+        let (grpc, http) = (free_address(), free_address());
         let data = folder.path().join("data");
-        let args = ["--data-dir", data.to_str().unwrap(), "--grpc-listen", &grpc];
-        let args = [&args[..], &["--http-listen", &http]].concat();
-        let log = folder.path().join("coordinator.log");
-        let coordinator = Daemon::start("parallax-coordinator", &args, &log);
-        let key_file = data.join("admin.key");
-        for _ in 0..1000 {
-            let is_ready = send(http.parse().unwrap(), "", "GET", "/readyz", "");
-            let is_listening = std::net::TcpStream::connect(&http).is_ok();
-            if is_listening && key_file.exists() && is_ready.await.status == 200 {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let command = support::process::coordinator(grpc, http, &data);
+        let coordinator = Daemon::run(command, &folder.path().join("coordinator.log"));
+        coordinator.until_serving(http).await;
+
+        let (grpc, http, key_file) = (grpc.to_string(), http.to_string(), data.join("admin.key"));
         Self {
             key: std::fs::read_to_string(key_file).unwrap().trim().to_owned(),
             folder,

@@ -199,7 +199,7 @@ async fn operator_reads_the_manual() {
     let Some(mut script) = browser::script("manual.mjs") else {
         return;
     };
-    let rig = crate::rig::Rig::start(&[]).await;
+    let rig = support::rig::Rig::start(&[]).await;
 
     script.args([format!("http://{}", rig.http), rig.key()]);
     assert!(script.status().await.unwrap().success());

@@ -20,11 +20,11 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use support::process::Daemon;
+use support::rig::{ALLOW, Rig};
 use testbed::receivers::{Receiver, Request, Service, WEBHOOK_SECRET};
 
 use self::fixtures::{SERVICES, until};
 use self::real::{Alertmanager, Mailpit, Ntfy, Security};
-use crate::rig::{ALLOW, Rig};
 
 /// One receiver of each kind.
 struct Receivers {

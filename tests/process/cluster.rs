@@ -7,7 +7,6 @@ use store_postgres::testing::{self, PASSWORD};
 use support::cluster::faults::{self, Fault};
 use support::cluster::{Binaries, Cluster, REPLICAS, STALE_HEADER, try_fetch, until, until_found};
 use support::http_client::{Response, client};
-use support::process::binary;
 use support::receiver::Receiver;
 use testbed::receivers::{self, Service};
 use testbed::server::{Dialect, Options, Server};
@@ -436,7 +435,8 @@ async fn wrong_database_settings_give_clear_errors() {
         (&url, None, "secrets-key-file: is not set"),
     ];
     for (url, key, expected) in cases {
-        let mut command = tokio::process::Command::new(binary("parallax-coordinator"));
+        let mut command =
+            tokio::process::Command::from(support::process::command("parallax-coordinator"));
         command.current_dir(folder.path()).kill_on_drop(true);
         command.args(["--database-url", url, "--admin-key-file", "admin.key"]);
         for listener in ["--http-listen", "--grpc-listen", "--cluster-listen"] {

@@ -3,10 +3,8 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
-use support::process::binary;
 use support::real::{self, fixture};
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 /// Runs a command in the rig's folder, and returns its standard output followed by its errors.
 fn run(rig: &Rig, command: &mut Command) -> (String, String) {
@@ -61,7 +59,7 @@ async fn add_records(rig: &Rig) {
 async fn strict_probe_finds_nothing_wrong_with_the_mcp_server() {
     let rig = Rig::start(&[]).await;
     for era in ["modern", "legacy"] {
-        let mut probe = Command::new(binary("parallax"));
+        let mut probe = support::process::command("parallax");
         probe
             .args(["probe", &format!("http://{}/mcp", rig.http), "--era", era])
             .args(["--header", &format!("Authorization: Bearer {}", rig.key())])

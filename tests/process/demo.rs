@@ -4,12 +4,11 @@
 use std::path::Path;
 use std::process::Output;
 
-use support::process::binary;
 use tokio::process::Command;
 
 /// Runs a testbed command on a mesh directory.
 async fn run(command: &str, folder: &Path, more: &[&str]) -> Output {
-    let mut testbed = Command::new(binary("parallax-testbed"));
+    let mut testbed = Command::from(support::process::command("parallax-testbed"));
     testbed.arg(command).arg("--folder").arg(folder).args(more);
     testbed.output().await.unwrap()
 }

@@ -6,17 +6,16 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
+use support::rig::Rig;
 use support::{eventually, real};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::Rig;
 
 const NAMED: &str = "TypeScript SDK clients fail in the legacy era";
 
 /// Returns the report of `parallax probe`, and its outcome followed by the support of each client.
 fn probe(url: &str, options: &[&str]) -> (Value, String) {
-    let output = Command::new(binary("parallax"))
+    let output = support::process::command("parallax")
         .args(["probe", url, "-o", "json"])
         .args(options)
         .output();

@@ -13,10 +13,9 @@ use store::transfer::Page;
 use support::http_client::send;
 use support::process::Daemon;
 use support::receiver::Receiver;
+use support::rig::{Canaries, Rig};
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{Canaries, Rig};
 
 /// Text that is too far into a body for the probe's own description to quote it.
 const DEEP: &str = "at pool.acquire";

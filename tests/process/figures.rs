@@ -6,11 +6,10 @@ use jiff::Timestamp;
 use model::internal::{long_duration, short_duration};
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
+use support::rig::{ALLOW, Canaries, Rig};
 use support::wait;
 use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 const HISTORY: &str = "monitors/docs/history";
 const INCIDENTS: &str = "incidents?monitor=docs&kind=availability";

@@ -6,11 +6,11 @@ use std::process::Output;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::process::{Daemon, binary};
+use support::cli::Cli;
+use support::process::Daemon;
+use support::rig::{ALLOW, Canaries, Rig};
 use testbed::ca::{Ca, Flaw};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 const COORDINATOR: [&str; 2] = ["--max-requests-per-minute", "100000"];
 /// The normal delay of each response. Jitter on a busy machine is small in comparison.
@@ -18,16 +18,13 @@ const DELAY_MS: u64 = 100;
 
 /// Runs `parallax` as a step of a GitHub workflow. Spaces separate the arguments.
 async fn parallax(api: &Api, args: &str) -> Output {
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command
-        .args(args.split(' '))
-        .env_clear()
+    Cli::local()
         .env("PARALLAX_API", &api.url)
         .env("PARALLAX_API_KEY", &api.key)
         .env("GITHUB_ACTIONS", "true")
         .env("GITHUB_OUTPUT", &api.outputs)
-        .kill_on_drop(true);
-    command.output().await.unwrap()
+        .output(args.split(' '))
+        .await
 }
 
 /// Runs `parallax`, checks its exit status and returns its stdout.

@@ -12,8 +12,7 @@ use std::process::Output;
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
 use support::process::binary;
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 /// Starts a coordinator with the monitors `docs` and `docs-canary`.
 async fn start() -> Rig {

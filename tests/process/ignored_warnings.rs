@@ -2,10 +2,9 @@
 
 use model::monitor::WarningKind;
 use serde_json::json;
+use support::rig::{ALLOW, Canaries, Rig};
 use support::wait;
 use testbed::receivers::{Receiver, Service};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 #[tokio::test]
 async fn an_ignored_warning_closes_and_an_outage_still_pages() {

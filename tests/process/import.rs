@@ -2,18 +2,14 @@
 
 mod contents;
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 use store_postgres::testing::Server;
-use support::process::binary;
+use support::rig::{ALLOW, Rig};
 use testbed::free_address;
-
-use crate::rig::{ALLOW, Rig};
 
 /// Runs `parallax-coordinator`, and returns its exit status and all of its output.
 fn coordinator(args: &[&str]) -> (i32, String) {
-    let mut command = Command::new(binary("parallax-coordinator"));
+    let mut command = support::process::command("parallax-coordinator");
     let output = command.args(args).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     (output.status.code().unwrap(), text)

@@ -1,9 +1,8 @@
 //! Reading incidents from the command line.
 
 use serde_json::json;
+use support::rig::{ALLOW, Rig};
 use testbed::receivers::{Receiver, Service};
-
-use crate::rig::{ALLOW, Rig};
 
 #[tokio::test]
 async fn a_restricted_key_learns_that_a_shared_incident_was_sent_but_not_where() {

@@ -5,9 +5,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use support::process::{Daemon, binary};
+use support::rig::{ALLOW, Canaries, Rig, warnings};
 use testbed::free_address;
-
-use crate::rig::{ALLOW, Canaries, Rig, warnings};
 
 const LOCAL: [&str; 3] = ["--local-agent", ALLOW[0], ALLOW[1]];
 
@@ -195,18 +194,9 @@ async fn does_not_replace_another_agent_of_the_same_name() {
     let mut rig = Rig::start(&[]).await;
     drop(rig.agent("local", "eu/a", &[]).await);
     assert!(rig.coordinator.take().unwrap().terminate().await.success());
-    let (grpc, http, data) = (rig.grpc.to_string(), rig.http.to_string(), rig.path("data"));
-    let args = [
-        "--local-agent",
-        "--grpc-listen",
-        &grpc,
-        "--http-listen",
-        &http,
-        "--data-dir",
-        &data,
-    ];
-    let log = rig.folder.path().join("refused.log");
-    rig.coordinator = Some(Daemon::start("parallax-coordinator", &args, &log));
+    let mut command = rig.coordinator_command();
+    command.arg("--local-agent");
+    rig.coordinator = Some(Daemon::run(command, rig.path("refused.log").as_ref()));
     rig.until_logged("another agent is enrolled under the name `local`")
         .await;
 }
@@ -227,7 +217,7 @@ fn invalid_settings_name_the_flag() {
             "canaries: `localhost` is not a valid address",
         ),
     ] {
-        let mut command = Command::new(binary("parallax-coordinator"));
+        let mut command = support::process::command("parallax-coordinator");
         command.args(["check-config", "--local-agent", "--data-dir=data", flag]);
         let output = command.output().unwrap();
         assert_eq!(output.status.code(), Some(78), "{output:?}");

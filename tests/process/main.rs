@@ -40,7 +40,6 @@ mod promql;
 mod recovery;
 mod reports;
 mod reverse_proxy;
-mod rig;
 mod rollups;
 mod secrets;
 mod server_login;

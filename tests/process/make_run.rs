@@ -122,7 +122,7 @@ async fn mistakes_are_named_and_do_not_affect_the_next_run() {
 
 #[tokio::test]
 async fn make_probe_builds_only_the_cli_and_passes_the_url_as_text() {
-    let rig = crate::rig::Rig::with_server().await;
+    let rig = support::rig::Rig::with_server().await;
     let make = |target: &str| {
         let programs = binary("parallax").parent().unwrap().to_owned();
         let mut command = Command::new("make");

@@ -6,10 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use store_postgres::testing::Server;
 use support::http_client::{Response, client};
-use support::process::binary;
+use support::rig::Rig;
 use testbed::free_address;
-
-use crate::rig::Rig;
 
 const MONITOR: &str = "monitors/docs";
 
@@ -40,16 +38,13 @@ fn run(mut command: Command, args: &[&str]) -> String {
 /// Runs `parallax` against the rig's coordinator, and returns its standard output.
 #[track_caller]
 fn cli(rig: &Rig, args: &[&str]) -> String {
-    let (api, key) = (format!("http://{}", rig.http), rig.path("data/admin.key"));
-    let mut command = Command::new(binary("parallax"));
-    command.env_clear().args(args);
-    run(command, &["--api", &api, "--api-key-file", &key])
+    run(rig.cli().command(args).into_std(), &[])
 }
 
 /// Stops the coordinator, and runs one of its commands on the data directory.
 pub(crate) async fn run_offline(rig: &mut Rig, args: &[&str]) {
     stop(rig).await;
-    let mut command = Command::new(binary("parallax-coordinator"));
+    let mut command = support::process::command("parallax-coordinator");
     command.args(args);
     run(command, &["--data-dir", &rig.path("data")]);
 }

@@ -8,11 +8,11 @@ use std::process::Command;
 use serde_json::{Value, json};
 use support::process::Daemon;
 use support::real::{installed_for_long_tests, nginx};
+use support::rig::{ALLOW, Rig};
 use support::wait;
 
 use crate::namespace;
 use crate::reverse_proxy::{curl, documented, start_nginx};
-use crate::rig::{ALLOW, Rig};
 
 const NAMES: [&str; 3] = ["localhost", "mesh.example.com", "status.example.com"];
 const MESH: &str = "https://mesh.example.com";

@@ -16,11 +16,10 @@ use pager::{Pager, State};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use support::process::Daemon;
+use support::rig::{ALLOW, Canaries, Rig};
 use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
 use tokio::time::{Instant, sleep};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 /// The longest time from a failure to its page, on a busy machine.
 const PAGE_SECONDS: u64 = 60;

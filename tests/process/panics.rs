@@ -1,9 +1,5 @@
 //! Every binary logs a panic without exposing secrets.
 
-use std::process::Command;
-
-use support::process::binary;
-
 const SECRET: &str = "canary-of-a-panic";
 
 /// No host can allocate a thread stack of this size, so each binary panics when it starts its first
@@ -25,7 +21,7 @@ fn every_binary_logs_a_panic_without_secrets() {
         ("parallax-coordinator", &["--data-dir", data]),
     ];
     for (name, args) in cases {
-        let mut command = Command::new(binary(name));
+        let mut command = support::process::command(name);
         command.args(args).env_clear().env("PARALLAX_CANARIES", "");
         command.env("RUST_MIN_STACK", (1_u64 << 46).to_string());
         let output = command.output().unwrap();

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use store_postgres::testing;
 use support::browser;
 use support::cluster::{Binaries, Cluster, REPLICAS, until_found};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use support::real::{RealServer, fixture, installed, installed_for_long_tests, node};
 use testbed::free_address;
 use testbed::receivers::{Receiver, Service};
@@ -164,7 +164,7 @@ async fn wrong_settings_fail_at_start_unless_they_have_run_before() {
     );
     let _issuer = start_issuer(&real, address, base);
     let command = |path: &str, secret: &str| {
-        let mut command = std::process::Command::new(binary("parallax-coordinator"));
+        let mut command = support::process::command("parallax-coordinator");
         command.arg(settings(
             folder.path(),
             &format!("http://{address}{path}"),

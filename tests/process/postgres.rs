@@ -6,8 +6,6 @@ mod replicas;
 
 use std::process::Command;
 
-use support::process::binary;
-
 /// Runs a command. Returns its standard output, or its standard error if it fails.
 fn run(command: &mut Command) -> Result<String, String> {
     let output = command.output().unwrap();
@@ -18,5 +16,5 @@ fn run(command: &mut Command) -> Result<String, String> {
 }
 
 fn coordinator(args: &[&str]) -> Result<String, String> {
-    run(Command::new(binary("parallax-coordinator")).args(args))
+    run(support::process::command("parallax-coordinator").args(args))
 }

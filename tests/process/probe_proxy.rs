@@ -4,12 +4,11 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
+use support::rig::{ALLOW, Canaries, Rig, warnings};
 use support::wait;
 use testbed::free_address;
 use testbed::receivers::{Receiver, Service};
-
-use crate::rig::{ALLOW, Canaries, Rig, warnings};
 
 async fn start_proxy(
     rig: &Rig,
@@ -121,7 +120,7 @@ async fn failures_mention_an_ignored_proxy_variable() {
     let token = rig.call("POST", "tokens", &request).await.json();
     let closed = free_address();
     let start = |program: &str, args: &str, log: &str| {
-        let mut command = Command::new(binary(program));
+        let mut command = support::process::command(program);
         command
             .args(args.split(' '))
             .args(["--resolver", &closed.to_string()])

@@ -2,10 +2,9 @@
 
 use serde_json::{Value, json};
 use support::receiver::Receiver;
+use support::rig::{ALLOW, Canaries, Rig};
 use support::tsdb::{Kind, Tsdb};
 use testbed::free_address;
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 /// Starts a coordinator with the monitor `docs`, whose gate needs only a dozen probes.
 async fn coordinator(rig: &mut Rig, args: &[&str]) {

@@ -9,8 +9,7 @@ mod unreadable;
 
 use serde_json::Value;
 use store_postgres::testing::Server as Database;
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 /// Waits for an incident with this reason, and returns it.
 async fn incident(rig: &Rig, reason: &str) -> Value {

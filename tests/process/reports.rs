@@ -4,8 +4,7 @@ mod month;
 mod past;
 
 use serde_json::{Value, json};
-
-use crate::rig::{ALLOW, Canaries, Rig};
+use support::rig::{ALLOW, Canaries, Rig};
 
 #[tokio::test]
 async fn bundle_has_settings_and_health_but_no_secret() {

@@ -8,9 +8,8 @@ use std::process::Command;
 use serde_json::json;
 use support::process::Daemon;
 use support::real::{RealServer, nginx};
+use support::rig::Rig;
 use testbed::free_address;
-
-use crate::rig::Rig;
 
 /// Writes `tls.crt` and `tls.key` for `localhost`.
 pub(crate) fn write_certificate(rig: &Rig) {

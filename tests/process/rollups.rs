@@ -1,6 +1,5 @@
 //! Repeatedly kills a coordinator while it rolls up evidence.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,10 +8,8 @@ use prost::Message as _;
 use rpc::{convert, v1};
 use store::{Batch, History as _, PIECE_MS, Provenance, Store as _};
 use store_rocksdb::{Durability, Options, RocksStore};
-use support::http_client::send;
 use support::process::Daemon;
 use testbed::free_address;
-use tokio::net::TcpStream;
 use window::{Counted, Level};
 
 const MONITORS: u64 = 40;
@@ -85,19 +82,6 @@ async fn rolled_up(store: &RocksStore, now_ms: u64) -> [(u64, u64); 3] {
     all
 }
 
-/// Waits until the coordinator serves requests, which is when it starts to roll up.
-async fn until_serving(http: SocketAddr, coordinator: &Daemon) {
-    for _ in 0..3000 {
-        if TcpStream::connect(http).await.is_ok() {
-            // The port opens before start-up has finished.
-            send(http, "", "GET", "/health", "").await;
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    panic!("{}", coordinator.log());
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_result_is_rolled_up_once_despite_kills() {
     let folder = tempfile::tempdir().unwrap();
@@ -112,11 +96,9 @@ async fn each_result_is_rolled_up_once_despite_kills() {
     let mut partial = 0;
     for run in 0..100 {
         let (grpc, http) = (free_address(), free_address());
-        let (grpc, to) = (grpc.to_string(), http.to_string());
-        let args = ["--grpc-listen", &grpc, "--http-listen", &to, "--data-dir"];
-        let args = [&args[..], &[data.to_str().unwrap()]].concat();
-        let mut coordinator = Daemon::start("parallax-coordinator", &args, &log);
-        until_serving(http, &coordinator).await;
+        let mut coordinator = Daemon::run(support::process::coordinator(grpc, http, &data), &log);
+        // It starts to roll up when it serves requests.
+        coordinator.until_serving(http).await;
         tokio::time::sleep(RUN_TIME_STEP * run).await;
         coordinator.kill();
         let found = rolled_up(&open(folder.path()), now_ms).await;

@@ -16,14 +16,13 @@ use serde_json::{Value, json};
 use support::http_client::{Response, client_trusting, send};
 use support::openapi::DOCUMENT;
 use support::process::{Daemon, binary};
+use support::rig::Canaries;
 use support::wait;
 use testbed::ca::Ca;
 use testbed::connect_proxy::{ConnectProxy, Manner};
 use testbed::free_address;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::Dialect;
-
-use crate::rig::Canaries;
 
 const HEADER: &str = "canary-of-a-header";
 const PROBE_TOKEN: &str = "canary-of-the-exporter";
@@ -154,7 +153,7 @@ impl Mesh {
         ];
         let args = args.concat();
         secrets.plant("heartbeat path", HEARTBEAT);
-        let output = Command::new(binary("parallax-coordinator"))
+        let output = support::process::command("parallax-coordinator")
             .arg("check-config")
             .args(&args)
             .output();
@@ -278,7 +277,7 @@ impl Mesh {
             &["backup", "--to", "s3://bucket/backup"],
         ];
         for command in commands {
-            let output = Command::new(binary("parallax"))
+            let output = support::process::command("parallax")
                 .env("AWS_ENDPOINT_URL", &api)
                 .env("AWS_ACCESS_KEY_ID", "id")
                 .env("AWS_SECRET_ACCESS_KEY", BUCKET_KEY)

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use testbed::free_address;
 
 /// Generous enough for a busy machine.
@@ -89,7 +89,7 @@ impl Coordinator {
 
     /// Runs the CLI against this coordinator and returns its exit code and stdout.
     fn command(&self, args: &[&str]) -> (Option<i32>, String) {
-        let output = Command::new(binary("parallax"))
+        let output = support::process::command("parallax")
             .args(args)
             .env(
                 "PARALLAX_API",
@@ -105,14 +105,14 @@ impl Coordinator {
 }
 
 fn start(name: &str, args: &[String], manager: &Manager, log: &Path) -> Daemon {
-    let mut command = Command::new(binary(name));
+    let mut command = support::process::command(name);
     command.args(args).env("NOTIFY_SOCKET", &manager.path);
     Daemon::run(command, log)
 }
 
 /// Returns the exit code of a daemon's `healthcheck` command.
 fn health(name: &str, args: &[String]) -> Option<i32> {
-    let mut command = Command::new(binary(name));
+    let mut command = support::process::command(name);
     let output = command.arg("healthcheck").args(args).output();
     output.unwrap().status.code()
 }

@@ -1,11 +1,8 @@
 //! SLO counts across a crash, and the `parallax slo` commands.
 
-use std::process::Command;
-
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use support::eventually;
-use support::process::binary;
 use support::processes::{AgentSpec, Mesh};
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
@@ -24,7 +21,7 @@ async fn until_slo(mesh: &Mesh, name: &str, condition: impl Fn(&Value) -> bool) 
 
 /// Runs the command line against the mesh, and returns its exit status and output.
 fn parallax(mesh: &Mesh, args: &str) -> (i32, String) {
-    let mut command = Command::new(binary("parallax"));
+    let mut command = support::process::command("parallax");
     command.args(args.split(' '));
     command.args(["--api", &format!("http://{}", mesh.http)]);
     command

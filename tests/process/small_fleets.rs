@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::http_client::send;
-
-use crate::rig::{ALLOW, Canaries, Rig, warnings};
+use support::rig::{ALLOW, Canaries, Rig, warnings};
 
 const TRANSITIONS: &str = "monitors/docs/transitions";
 /// The longest time from a failure to its page: one interval, and then 60 s from the first failed

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
+use support::rig::{ALLOW, Canaries, Rig};
 use testbed::free_address;
 use testbed::server::{Dialect, Options, Server};
 use tokio::time::{Instant, sleep};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 const SUMMARY: &str = "api/v2/summary.json";
 const FEED: &str = "feed.atom";
@@ -151,12 +150,7 @@ impl Site {
 
     /// Runs the command line, and returns all its output.
     async fn parallax(&self, args: &str) -> String {
-        let mut command = tokio::process::Command::new(binary("parallax"));
-        command.args(args.split(' '));
-        command.args(["--api", &format!("http://{}", self.rig.http)]);
-        command.args(["--api-key-file", &self.rig.path("data/admin.key")]);
-        let output = command.output().await.unwrap();
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        self.rig.cli().run(args).await.text()
     }
 }
 

@@ -7,11 +7,10 @@ use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use serde_json::{Value, json};
 use support::process::binary;
+use support::rig::Rig;
 use support::terminal::{self, Caller};
 use tokio::net::TcpListener;
 use tokio::process::Command;
-
-use crate::rig::Rig;
 
 const TOOL: &str = "-it's $(echo notes)";
 const TOKEN: &str = "k7Qm2xW9pL4vR8tZ";

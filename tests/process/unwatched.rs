@@ -1,8 +1,7 @@
 //! Names of regions and providers, and the warnings about monitors that no agent can watch.
 
 use serde_json::{Value, json};
-
-use crate::rig::{ALLOW, Rig, warnings};
+use support::rig::{ALLOW, Rig, warnings};
 
 const UNWATCHED: &str = "no agent can watch this monitor: ";
 

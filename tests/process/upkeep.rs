@@ -2,11 +2,10 @@
 
 use serde_json::json;
 use support::process::binary;
+use support::rig::{ALLOW, Canaries, Rig};
 use support::wait;
 use testbed::ca::{Ca, Flaw};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 #[tokio::test]
 async fn a_new_system_root_is_trusted_without_a_restart() {

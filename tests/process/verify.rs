@@ -1,24 +1,14 @@
 //! `parallax verify` and the egress list, with a real coordinator and agents.
 
 use serde_json::{Value, json};
-use support::process::binary;
+use support::cli::Cli;
+use support::rig::{ALLOW, Rig};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{ALLOW, Rig};
 
 /// Runs `parallax` with only these variables, checks its exit status and returns its stdout.
 async fn parallax(variables: &[(&str, String)], args: &str, code: i32) -> String {
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command.args(args.split(' ')).env_clear();
-    command.envs(variables.iter().cloned()).kill_on_drop(true);
-    let output = command.output().await.unwrap();
-    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
-    assert_eq!(
-        output.status.code(),
-        Some(code),
-        "{args}\n{stdout}\n{stderr}"
-    );
-    stdout.into_owned()
+    let cli = Cli::local().envs(variables.iter().cloned());
+    cli.run(args).await.assert_status(code).stdout
 }
 
 fn api(rig: &Rig) -> Vec<(&'static str, String)> {

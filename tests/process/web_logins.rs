@@ -11,12 +11,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
-use support::process::binary;
 use support::receiver::Receiver;
+use support::rig::Rig;
 use testbed::connect_proxy::{ConnectProxy, Manner};
-use tokio::process::Command;
-
-use crate::rig::Rig;
 
 const RULES: &str = "rules = [
     { claims.groups = ['platform', 'acme/*'], scopes = ['admin'] },
@@ -215,17 +212,12 @@ async fn the_proxy_also_carries_requests_to_the_issuers_other_hosts() {
 #[tokio::test]
 async fn the_cli_prints_an_invitation() {
     let rig = Rig::start(&[]).await;
-    let mut command = Command::new(binary("parallax"));
-    command.args([
-        "key",
-        "invite",
-        "--name=dana",
-        &format!("--api=http://{}", rig.http),
-    ]);
-    command.args(["--api-key-file", &rig.path("data/admin.key")]);
-    let output = command.output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let link = String::from_utf8(output.stdout).unwrap();
+    let link = rig
+        .cli()
+        .run("key invite --name=dana")
+        .await
+        .assert_status(0)
+        .stdout;
     let page = Response::fetch(client().get(link.trim())).await;
     assert!(page.body.contains("Join as dana"), "{}", page.body);
 }

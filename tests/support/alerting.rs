@@ -11,7 +11,7 @@ use testbed::server::{Dialect, Options, Server};
 
 use crate::http_client::send;
 use crate::mesh::{Agent, config};
-use crate::process::Daemon;
+use crate::process::{self, Daemon};
 
 /// Monitors that probe one server. Each has its own hosting provider, and so its own incident.
 pub struct Group {
@@ -42,28 +42,17 @@ pub struct Alerting {
 }
 
 async fn start_coordinator(folder: &Path, grpc: SocketAddr, http: SocketAddr) -> Daemon {
-    let (grpc_text, http_text, data) = (grpc.to_string(), http.to_string(), folder.join("data"));
-    let args = [
-        ["--grpc-listen", &grpc_text],
-        ["--http-listen", &http_text],
-        ["--data-dir", data.to_str().unwrap()],
-        ["--allow", "127.0.0.0/8"],
-        ["--max-requests-per-minute", "1000000"],
-        ["--key-requests-per-minute", "1000000"],
-    ];
-    // These tests follow one incident for each monitor.
-    let args = [args.as_flattened(), &["--no-storm-grouping"]].concat();
-    let log = folder.join("coordinator.log");
-    let daemon = Daemon::start("parallax-coordinator", &args, &log);
-    for _ in 0..3000 {
-        if tokio::net::TcpStream::connect(http).await.is_ok() {
-            // The port opens before start-up has finished.
-            send(http, "", "GET", "/health", "").await;
-            return daemon;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    panic!("the coordinator did not start: {}", daemon.log());
+    let mut command = process::coordinator(grpc, http, folder.join("data"));
+    command
+        .args(["--allow", "127.0.0.0/8"])
+        .args(["--max-requests-per-minute", "1000000"])
+        .args(["--key-requests-per-minute", "1000000"])
+        // These tests follow one incident for each monitor.
+        .arg("--no-storm-grouping");
+
+    let daemon = Daemon::run(command, &folder.join("coordinator.log"));
+    daemon.until_serving(http).await;
+    daemon
 }
 
 impl Alerting {
@@ -162,7 +151,7 @@ impl Alerting {
                 "timed out waiting for {what}: {}",
                 self.coordinator.log()
             );
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use testbed::free_address;
 
 use crate::http_client::{Response, client};
-use crate::process::{Daemon, binary};
+use crate::process::{self, Daemon};
 use crate::processes::stops_with_unsent_records;
 
 /// Number of replicas.
@@ -37,7 +37,10 @@ pub struct Binaries {
 }
 
 fn command(folder: Option<&PathBuf>, name: &str) -> Command {
-    Command::new(folder.map_or_else(|| binary(name), |folder| folder.join(name)))
+    folder.map_or_else(
+        || process::command(name),
+        |folder| Command::new(folder.join(name)),
+    )
 }
 
 /// One coordinator, which keeps its addresses across restarts.

@@ -5,6 +5,7 @@
 #[cfg(feature = "rocksdb")]
 pub mod alerting;
 pub mod browser;
+pub mod cli;
 #[cfg(feature = "rocksdb")]
 pub mod cluster;
 #[cfg(feature = "rocksdb")]
@@ -26,6 +27,7 @@ pub mod process;
 pub mod processes;
 pub mod real;
 pub mod receiver;
+pub mod rig;
 #[cfg(feature = "rocksdb")]
 pub mod stored;
 pub mod terminal;

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::Cli;
 use crate::http_client::{Response, send};
 use crate::wait;
 
@@ -137,6 +138,12 @@ impl Coordinator {
     /// Calls the API with the admin key.
     pub async fn call(&self, method: &str, path: &str, body: &str) -> Response {
         send(self.bound.http, &self.key, method, path, body).await
+    }
+
+    /// Returns the CLI with the admin key.
+    #[must_use]
+    pub fn cli(&self) -> Cli {
+        Cli::local().api(self.bound.http, &self.key)
     }
 
     /// Creates an enrolment token that replaces any existing agent of the same name.

@@ -1,6 +1,7 @@
 //! Runs the Parallax binaries as child processes.
 
 use std::fs::File;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -20,6 +21,44 @@ pub fn binary(name: &str) -> PathBuf {
     let mut folders = own.ancestors().skip(1).take(2);
     let built = folders.find_map(|folder| Some(folder.join(name)).filter(|path| path.exists()));
     built.expect("build it first: cargo build --bins")
+}
+
+/// Returns the command for one of the programs. An agent's default canaries are public hosts, so it
+/// has none, unless the test passes local ones with `--canaries`.
+#[must_use]
+pub fn command(name: &str) -> Command {
+    let mut command = Command::new(binary(name));
+    isolate(&mut command);
+    command
+}
+
+fn isolate(command: &mut Command) {
+    command
+        .env("PARALLAX_CANARIES", "")
+        .env_remove("PARALLAX_LOG");
+}
+
+/// Returns the command for a coordinator with these addresses and this data directory.
+pub fn coordinator(grpc: SocketAddr, http: SocketAddr, data: impl AsRef<Path>) -> Command {
+    let mut command = command("parallax-coordinator");
+    command
+        .args(["--grpc-listen", &grpc.to_string()])
+        .args(["--http-listen", &http.to_string()])
+        .arg("--data-dir")
+        .arg(data.as_ref());
+    command
+}
+
+/// Returns the command for an agent whose DNS server is a closed port.
+pub fn agent(token_file: impl AsRef<Path>, state: impl AsRef<Path>) -> Command {
+    let mut command = command("parallax-agent");
+    command
+        .args(["--resolver", "127.0.0.1:9"])
+        .arg("--token-file")
+        .arg(token_file.as_ref())
+        .arg("--state-dir")
+        .arg(state.as_ref());
+    command
 }
 
 /// Returns a process's peak resident memory in kB (`VmHWM` in `proc_pid_status(5)`).
@@ -47,25 +86,22 @@ impl Daemon {
     /// If the binary cannot be started.
     #[must_use]
     pub fn start(name: &str, args: &[&str], log: &Path) -> Self {
-        let mut command = Command::new(binary(name));
+        let mut command = command(name);
         command.args(args);
         Self::run(command, log)
     }
 
     /// Starts a command and appends its stderr to `log`.
     ///
-    /// An agent's default canaries are public hosts, so they are turned off through the environment,
-    /// which also reaches an agent behind a wrapper such as `sh`. A test that needs canaries passes
-    /// local ones with `--canaries`.
+    /// The environment turns an agent's canaries off, also behind a wrapper such as `sh`.
     ///
     /// # Panics
     /// If the command cannot be started.
     #[must_use]
     pub fn run(mut command: Command, log: &Path) -> Self {
         let file = File::options().create(true).append(true).open(log).unwrap();
+        isolate(&mut command);
         let child = command
-            .env("PARALLAX_CANARIES", "")
-            .env_remove("PARALLAX_LOG")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(file)
@@ -75,6 +111,14 @@ impl Daemon {
             child,
             log: log.to_owned(),
         }
+    }
+
+    /// Waits up to 30 s until this coordinator serves requests at `http`.
+    pub async fn until_serving(&self, http: SocketAddr) {
+        let is_open = || std::net::TcpStream::connect(http).is_ok();
+        crate::eventually("the coordinator listens", is_open).await;
+        // The port opens before the start has finished, which includes writing the admin key.
+        crate::http_client::send(http, "", "GET", "/health", "").await;
     }
 
     /// Returns the process ID.

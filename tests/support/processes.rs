@@ -12,7 +12,7 @@ use testbed::server::Server;
 
 use crate::eventually;
 use crate::http_client::{Response, send};
-use crate::process::Daemon;
+use crate::process::{self, Daemon};
 use crate::wait;
 
 /// The default regions.
@@ -189,30 +189,16 @@ impl Mesh {
     }
 
     /// Starts the coordinator on the mesh's addresses and data directory.
-    ///
-    /// # Panics
-    /// If the directory's path is not UTF-8.
     pub fn start_coordinator(&mut self) {
-        let data = self.path("data");
-        let args = [
-            "--grpc-listen",
-            &self.grpc.to_string(),
-            "--http-listen",
-            &self.http.to_string(),
-            // Thousands of monitors share one test server, which the default limit would throttle.
-            "--max-requests-per-minute",
-            "1000000",
-            "--data-dir",
-            data.to_str().unwrap(),
-        ];
-        let mut args = args.to_vec();
+        let mut command = process::coordinator(self.grpc, self.http, self.path("data"));
+        // Thousands of monitors share one test server, which the default limit would throttle.
+        command.args(["--max-requests-per-minute", "1000000"]);
         // A scenario can add settings by writing this file.
         let settings = self.path("coordinator.toml");
         if settings.exists() {
-            args.extend(["--config", settings.to_str().unwrap()]);
+            command.arg("--config").arg(settings);
         }
-        let log = self.path("coordinator.log");
-        self.coordinator = Some(Daemon::start("parallax-coordinator", &args, &log));
+        self.coordinator = Some(Daemon::run(command, &self.path("coordinator.log")));
     }
 
     /// Starts a region's agent with its existing state, if any.
@@ -223,19 +209,11 @@ impl Mesh {
         let state = self.path(&format!("agent-{region}"));
         let token = self.path(&format!("{region}.token"));
         let spec = self.agent_specs.iter().find(|spec| spec.region == region);
-        let mut args = vec![
-            "--token-file",
-            token.to_str().unwrap(),
-            "--allow",
-            "127.0.0.0/8",
-            "--resolver",
-            "127.0.0.1:9",
-            "--state-dir",
-            state.to_str().unwrap(),
-        ];
-        args.extend(spec.unwrap().args.iter().map(String::as_str));
-        let log = self.path(&format!("{region}.log"));
-        let agent = Daemon::start("parallax-agent", &args, &log);
+        let mut command = process::agent(token, state);
+        command
+            .args(["--allow", "127.0.0.0/8"])
+            .args(&spec.unwrap().args);
+        let agent = Daemon::run(command, &self.path(&format!("{region}.log")));
         self.agents.insert(region, agent);
     }
 
@@ -291,15 +269,11 @@ impl Mesh {
     /// # Panics
     /// After 30 s.
     pub async fn until_ready(&self) {
-        for _ in 0..300 {
-            if tokio::net::TcpStream::connect(self.http).await.is_ok() {
-                // The port opens before start-up has finished, including writing the admin key.
-                send(self.http, "", "GET", "/health", "").await;
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{}", self.coordinator.as_ref().unwrap().log());
+        self.coordinator
+            .as_ref()
+            .unwrap()
+            .until_serving(self.http)
+            .await;
     }
 
     /// Registers the monitors. Each name identifies the agent, and the URL's query carries the name

@@ -1,7 +1,7 @@
 //! CI pipelines exchange their platform's ID token for an API key, directly or through the CLI.
 
 use std::net::SocketAddr;
-use std::process::{Output, Stdio};
+use std::process::Output;
 use std::sync::Arc;
 
 use aws_lc_rs::rand::SystemRandom;
@@ -11,11 +11,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use coordinator::Pipelines;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use support::process::binary;
+use support::cli::Cli;
 use testbed::decoy::Decoy;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
-use tokio::process::Command;
 
 use super::{Coordinator, MONITOR};
 
@@ -230,14 +229,9 @@ async fn pipeline_key_with_the_deploy_scope_marks_and_gates_only_its_monitors() 
 
 /// Runs `parallax status` with only the given environment variables.
 async fn status(coordinator: &Coordinator, environment: &[(&str, String)]) -> Output {
-    let mut command = Command::new(binary("parallax"));
-    command
-        .args(["status", "docs"])
-        .args(["--api", &format!("http://{}", coordinator.http)])
-        .env_clear()
-        .envs(environment.iter().map(|(name, value)| (name, value)))
-        .stdin(Stdio::null());
-    command.output().await.unwrap()
+    let api = format!("http://{}", coordinator.http);
+    let cli = Cli::local().envs(environment.iter().cloned());
+    cli.output(["status", "docs", "--api", &api]).await
 }
 
 #[tokio::test]
@@ -325,13 +319,8 @@ async fn start_forgetful_api() -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
 #[tokio::test]
 async fn cli_exchanges_its_token_again_when_the_key_is_rejected() {
     let (api, received_keys) = start_forgetful_api().await;
-    let mut command = Command::new(binary("parallax"));
-    command
-        .args(["status", "docs", "--api", &format!("http://{api}")])
-        .env_clear()
-        .env("PARALLAX_ID_TOKEN", "of-the-job")
-        .stdin(Stdio::null());
-    let output = command.output().await.unwrap();
+    let cli = Cli::local().env("PARALLAX_ID_TOKEN", "of-the-job");
+    let output = cli.run(&format!("status docs --api http://{api}")).await;
     let received_keys = received_keys.lock();
     assert_eq!(
         received_keys[..4],

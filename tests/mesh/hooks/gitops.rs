@@ -3,7 +3,6 @@
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
-use support::process::binary;
 
 use super::Scene;
 
@@ -174,12 +173,11 @@ async fn incident_shows_the_current_gitops_state_of_its_deploy() {
         (&deploy["sync"], &deploy["health"]),
         (&json!("Synced"), &json!("Degraded"))
     );
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    let api = format!("http://{}", scene.coordinator.bound.http);
-    command
-        .args(["incident", "show", &id.to_string(), "--api", &api])
-        .env_clear()
-        .env("PARALLAX_API_KEY", &scene.coordinator.key);
-    let shown = String::from_utf8(command.output().await.unwrap().stdout).unwrap();
+    let shown = scene
+        .coordinator
+        .cli()
+        .run(&format!("incident show {id}"))
+        .await
+        .stdout;
     assert!(shown.contains("sync Synced, health Degraded"), "{shown}");
 }

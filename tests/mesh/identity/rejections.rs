@@ -41,15 +41,10 @@ impl Mesh {
     }
 
     async fn start_coordinator(&mut self) {
-        let args = [
-            format!("--grpc-listen={}", self.grpc),
-            format!("--http-listen={}", self.http),
-            format!("--data-dir={}", self.path("data").display()),
-        ];
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        let command = support::process::coordinator(self.grpc, self.http, self.path("data"));
         let log = self.path("coordinator.log");
         let before = std::fs::read_to_string(&log).unwrap_or_default();
-        let daemon = Daemon::start("parallax-coordinator", &args, &log);
+        let daemon = Daemon::run(command, &log);
         (self.grpc, self.http) = logged_addresses(&daemon, before.len()).await;
         self.coordinator = Some(daemon);
     }

@@ -1,7 +1,6 @@
 //! The offer of longer timeouts after a slow trial, in the form and in `monitor add`.
 
 use support::mesh::Agent;
-use support::process::binary;
 use testbed::server::{Dialect, Options, Server};
 
 use super::read;
@@ -36,7 +35,7 @@ async fn a_trial_that_waits_until_the_timeout_offers_longer_ones() {
     );
 
     for (name, timeout, is_offered) in [("slow", "2s", true), ("fast", "30s", false)] {
-        let output = tokio::process::Command::new(binary("parallax"))
+        let output = tokio::process::Command::from(support::process::command("parallax"))
             .args([
                 "monitor",
                 "add",

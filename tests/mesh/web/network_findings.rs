@@ -5,7 +5,6 @@ use rpc::internal::v1;
 use serde_json::{Value, json};
 use support::member::Member;
 use support::mesh::{Agent, Coordinator};
-use support::process::binary;
 use support::wait;
 use testbed::server::{Dialect, Options, Server};
 
@@ -56,18 +55,11 @@ async fn upload(member: &Member, generation: u64, address: &str, fault: (u32, u3
 
 /// Returns the output of `parallax status`.
 pub(super) async fn print_status(coordinator: &Coordinator, args: &[&str]) -> String {
-    let key = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&key, &coordinator.key).unwrap();
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command.args([
-        "status",
-        "--api",
-        &format!("http://{}", coordinator.bound.http),
-    ]);
-    command.arg("--api-key-file").arg(key.path()).args(args);
-    let output = command.output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    let run = coordinator
+        .cli()
+        .run_args([&["status"], args].concat())
+        .await;
+    run.assert_status(0).stdout
 }
 
 fn seconds(time: &Value) -> i64 {

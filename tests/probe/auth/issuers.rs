@@ -3,8 +3,8 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use support::cli::Cli;
 use support::issuer::{CERTIFICATE, KEY, KEY_ID, Provider};
-use support::process::binary;
 use support::receiver::Receiver;
 use testbed::oauth::{CLIENT, Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
@@ -24,11 +24,8 @@ async fn parallax(command: &str) -> (Option<i32>, String) {
     ] {
         write(&folder.path().join(name), text);
     }
-    let mut parallax = tokio::process::Command::new(binary("parallax"));
-    parallax.args(command.split_whitespace());
-    let output = parallax.current_dir(&folder).output().await.unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    (output.status.code(), text)
+    let run = Cli::in_folder(folder.path()).run(command).await;
+    (Some(run.status), run.text())
 }
 
 #[tokio::test]

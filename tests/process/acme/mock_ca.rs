@@ -13,13 +13,13 @@ use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use rcgen::{CertificateParams, KeyIdMethod, KeyPair};
 use serde_json::{Value, json};
+use support::rig::Rig;
 use support::wait;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::chain_of;
 use crate::reverse_proxy::write_certificate;
-use crate::rig::Rig;
 
 /// The identifier of the example certificate in RFC 9773 §4.1.
 const ID: &str = "aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE";

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 use support::http_client::{Response, client, send};
 use support::process::{Daemon, binary};
 use support::real::{RealServer, faketime, nginx, node};
+use support::rig::{ALLOW, Canaries, Rig};
 use support::stored::StoredEvidence;
 use support::wait;
 use testbed::free_address;
 
 use super::real::{Mailpit, Security, installed};
-use crate::rig::{ALLOW, Canaries, Rig};
 
 const INCIDENT: &str = "incidents/1";
 
@@ -89,7 +89,7 @@ async fn assert_public_page_omits(public: SocketAddr, texts: &[&str]) {
 
 /// Restarts the coordinator with its clock 5 hours ahead, until it has deleted the raw evidence.
 async fn expire_evidence(rig: &mut Rig, faketime: &Path) {
-    let (grpc, http, data) = (rig.grpc.to_string(), rig.http.to_string(), rig.path("data"));
+    let data = rig.path("data");
     for attempt in 0..10 {
         assert!(rig.coordinator.take().unwrap().terminate().await.success());
         let has_expired = StoredEvidence::read(data.as_ref())
@@ -100,9 +100,8 @@ async fn expire_evidence(rig: &mut Rig, faketime: &Path) {
             attempt > 0 || !has_expired,
             "there was no evidence to expire"
         );
-        let mut command = Command::new(binary("parallax-coordinator"));
-        command.args(["--grpc-listen", &grpc, "--http-listen", &http]);
-        command.args(["--data-dir", &data, "--retention-hours", "1"]);
+        let mut command = rig.coordinator_command();
+        command.args(["--retention-hours", "1"]);
         command.env("LD_PRELOAD", faketime).env("FAKETIME", "+5h");
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         let log = rig.path(&format!("later-{attempt}.log"));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use notify::NotificationProxy;
 use serde_json::json;
+use support::rig::{ALLOW, Rig};
 use testbed::ca::{Ca, Flaw};
 use testbed::connect_proxy::{ConnectProxy, Manner};
 use testbed::receivers::{Receiver, Reply, Service};
@@ -13,7 +14,6 @@ use tokio_rustls::TlsAcceptor;
 
 use super::fixtures::{Channel, opened};
 use super::mail_server::{MailServer, Rules};
-use crate::rig::{ALLOW, Rig};
 
 fn setting(proxy: &ConnectProxy, direct: &[&str]) -> NotificationProxy {
     // The credentials are those of the example in RFC 7617.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use store_postgres::testing::Server as Database;
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use testbed::server::{Dialect, Options, Server};
 
 use super::recording::Recording;
@@ -244,7 +244,7 @@ async fn first_release_backup_restores_whole() {
 async fn released_lock_file_and_report_fields_remain() {
     let server = Server::start(Options::new(Dialect::Dual)).await.unwrap();
     for release in RELEASES {
-        let output = tokio::process::Command::new(binary("parallax"))
+        let output = tokio::process::Command::from(support::process::command("parallax"))
             .args(["probe", &server.url(), "--output", "json", "--baseline"])
             .arg(fixture(release, "tools.lock.json"))
             .args(["--fail-on", "degraded"])

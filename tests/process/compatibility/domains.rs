@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
+use support::rig::Rig;
 use testbed::free_address;
-
-use crate::rig::Rig;
 
 const DOMAIN: &str = "status.test";
 

@@ -1,5 +1,6 @@
 //! Commands, flags, environment variables and defaults. Configuration keys have the flags' names.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 
 use support::process::binary;
@@ -70,16 +71,23 @@ fn current_help(command: &str) -> String {
 
 #[test]
 fn released_commands_and_flags_remain() {
-    RELEASES.into_iter().for_each(compare_with);
+    let mut helps = BTreeMap::new();
+    for release in RELEASES {
+        compare_with(release, &mut helps);
+    }
 }
 
-fn compare_with(release: &str) {
+/// `helps` has the current help of the commands that have already been run.
+fn compare_with(release: &str, helps: &mut BTreeMap<String, String>) {
     let (mut released, mut current) = (Facts::new(), Facts::new());
     let recorded = format!("\n{}", read_fixture(release, "help.txt"));
     for section in recorded.split("\n$ ").skip(1) {
         let (command, help) = section.split_once('\n').unwrap();
         released.extend(facts(command, help));
-        current.extend(facts(command, &current_help(command)));
+        let help = helps
+            .entry(command.to_owned())
+            .or_insert_with(|| current_help(command));
+        current.extend(facts(command, help));
     }
     for parsed in [
         "parallax probe --timeout has default 30s",

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::http_client::client;
+use support::rig::{ALLOW, Canaries, Rig};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 const RULES: &str = "--warmup 1s --for 10s --timeout 30s --interval 1s \
                      --error-rate 10% --error-limit 50%";

@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use support::rig::{Canaries, Rig};
 use support::terminal::{self, Caller};
-
-use crate::rig::{Canaries, Rig};
 
 const QUICK_GATE: &str = "--warmup 1s --for 10s --interval 1s --error-rate 10% --error-limit 50%";
 

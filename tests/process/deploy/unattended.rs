@@ -4,16 +4,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;
 
 use serde_json::Value;
-use support::process::binary;
+use support::cli::Cli;
 use support::receiver::Receiver;
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 /// Runs `parallax`. Spaces separate the arguments.
 async fn parallax(args: String) -> Output {
-    let mut command = tokio::process::Command::new(binary("parallax"));
-    command.args(args.split(' ')).env_clear().kill_on_drop(true);
-    command.output().await.unwrap()
+    Cli::local().output(args.split(' ')).await
 }
 
 fn stderr(output: &Output) -> String {

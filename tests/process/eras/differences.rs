@@ -3,10 +3,10 @@
 use axum::response::IntoResponse as _;
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
+use support::rig::Rig;
 use testbed::server::{Dialect, Options, Server};
 
 use super::probe;
-use crate::rig::Rig;
 
 /// Starts a server with this tool list in each era, and returns its URL. `null` gives a 500.
 async fn serve(modern: Value, legacy: Value) -> String {

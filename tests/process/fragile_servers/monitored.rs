@@ -6,10 +6,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use support::process::Daemon;
+use support::rig::{Canaries, Rig};
 use tokio::time::sleep;
 
 use super::server::Packages;
-use crate::rig::{Canaries, Rig};
 
 const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
-use support::process::{Daemon, binary};
+use support::cli::Cli;
+use support::process::Daemon;
 use support::{real, wait};
 use tempfile::NamedTempFile;
 use tokio::io::AsyncWriteExt;
@@ -87,9 +88,10 @@ pub(super) struct Server {
 impl Server {
     /// Runs `parallax probe` with its defaults, and returns the report.
     pub(super) async fn probe(&self) -> Value {
-        let mut command = tokio::process::Command::new(binary("parallax"));
-        command.args(["probe", &self.url, "--output", "json"]);
-        serde_json::from_slice(&command.output().await.unwrap().stdout).unwrap()
+        let run = Cli::local()
+            .run_args(["probe", &self.url, "--output", "json"])
+            .await;
+        serde_json::from_str(&run.stdout).unwrap()
     }
 
     /// Lists the tools with version 1.x of the TypeScript client.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use support::eventually;
 use support::process::Daemon;
+use support::rig::{ALLOW, Rig};
 use testbed::free_address;
 use testbed::proxy::Path;
 use testbed::receivers::{Receiver, Service};
@@ -13,7 +14,6 @@ use testbed::server::{Dialect, Options, Server};
 use tokio::task::LocalSet;
 
 use super::{Api, COORDINATOR, expect, parallax};
-use crate::rig::{ALLOW, Rig};
 
 /// Starts a coordinator and two independent agents. The coordinator may call local webhooks.
 async fn mesh() -> (Rig, [Daemon; 2]) {

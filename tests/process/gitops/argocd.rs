@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use support::rig::Rig;
 
 use super::{ago, assert_shown, deploys, manifest, open_incident, post, secret, start};
-use crate::rig::Rig;
 
 struct Controller<'a> {
     rig: &'a Rig,

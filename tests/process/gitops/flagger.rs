@@ -3,9 +3,9 @@
 //! `post-rollout` at its deadline.
 
 use serde_json::json;
+use support::rig::Rig;
 
 use super::{deploys, manifest, post, secret, start};
-use crate::rig::Rig;
 
 /// Calls the Canary's webhook of a type. Returns whether Flagger takes the response as a success.
 async fn call(rig: &Rig, key: &str, kind: &str, checksum: &str, phase: &str) -> bool {

@@ -3,9 +3,9 @@
 //! group in the metadata's keys, and without the digest of the values.
 
 use serde_json::json;
+use support::rig::Rig;
 
 use super::{ago, assert_shown, deploys, open_incident, post, start};
-use crate::rig::Rig;
 
 const FIELDS: [&str; 5] = ["kind", "version", "result", "sync", "health"];
 

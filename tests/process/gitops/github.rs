@@ -2,7 +2,6 @@
 //! actions/toolkit calls with up to 10 retries.
 
 use serde_json::json;
-use support::process::binary;
 use support::receiver::Receiver;
 
 /// Runs a command in a job whose token service first answers with `statuses`. The status 0 is not
@@ -30,7 +29,7 @@ async fn job(statuses: Vec<u16>) -> (Option<i32>, usize, String) {
         (200, "", body.to_string().into_bytes())
     })
     .await;
-    let mut command = tokio::process::Command::new(binary("parallax"));
+    let mut command = tokio::process::Command::from(support::process::command("parallax"));
     command
         .args([
             "deploy",

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client, send};
-use support::process::binary;
 use tokio::time::Instant;
 
 use super::grafana::{DASHBOARDS, Grafana};
@@ -42,7 +41,7 @@ struct Mesh {
 }
 
 fn testbed(command: &str, folder: &Path, more: &[&str]) -> Output {
-    let mut testbed = Command::new(binary("parallax-testbed"));
+    let mut testbed = support::process::command("parallax-testbed");
     testbed.arg(command).arg("--folder").arg(folder).args(more);
     testbed.output().unwrap()
 }

@@ -4,10 +4,10 @@ mod months;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use support::rig::{ALLOW, Rig};
 
 use super::pager::State::{Resolved, Triggered};
 use super::{Mesh, PAGE_SECONDS};
-use crate::rig::{ALLOW, Rig};
 
 #[tokio::test]
 async fn alerts_follow_a_step_forward() {

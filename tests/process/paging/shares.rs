@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use serde_json::{Value, json};
 use support::http_client::send;
+use support::rig::{ALLOW, Canaries, Rig};
 use testbed::server::{Dialect, Options, Server};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::pager::{Pager, State};
-use crate::rig::{ALLOW, Canaries, Rig};
 
 const DEADLINE_SECONDS: u32 = 300;
 const ERROR: &[u8] =

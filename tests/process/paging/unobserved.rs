@@ -1,20 +1,13 @@
 //! SLOs, uptime and pagers when results arrive late, slots are skipped or nothing is counted.
 
-use std::process::Command;
-
-use support::process::binary;
+use support::cli::Run;
 
 use super::*;
 
 /// Runs the command line, and returns its exit status and output.
 fn parallax(rig: &Rig, args: &str) -> (i32, String) {
-    let mut command = Command::new(binary("parallax"));
-    command.args(args.split(' '));
-    command.args(["--api", &format!("http://{}", rig.http)]);
-    command.args(["--api-key-file", &rig.path("data/admin.key")]);
-    let output = command.output().unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    (output.status.code().unwrap(), text)
+    let run = Run::from(rig.command(args).as_std_mut().output().unwrap());
+    (run.status, run.stdout)
 }
 
 impl Mesh {

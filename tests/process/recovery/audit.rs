@@ -3,8 +3,7 @@
 use std::process::Stdio;
 
 use serde_json::{Value, json};
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 #[tokio::test]
 async fn every_monitor_of_an_interrupted_apply_has_one_audit_entry() {

@@ -4,9 +4,9 @@ use std::process::Command;
 
 use serde_json::json;
 use support::process::{Daemon, binary};
+use support::rig::Rig;
 
 use super::{incident, until_resolved};
-use crate::rig::Rig;
 
 /// Runs a daemon in its own mount namespace, in which `disk` is a small file system.
 fn on_small_disk(rig: &Rig, program: &str, size: &str, args: &str) -> Daemon {

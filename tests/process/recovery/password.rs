@@ -2,9 +2,9 @@
 
 use serde_json::json;
 use store_postgres::testing::{PASSWORD, Server as Database};
+use support::rig::{Canaries, Rig};
 
 use super::start_replica;
-use crate::rig::{Canaries, Rig};
 
 #[tokio::test]
 async fn a_replica_continues_after_its_password_is_rotated() {

@@ -2,9 +2,7 @@
 
 use serde_json::json;
 use support::http_client::{Response, client};
-use support::process::binary;
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 #[tokio::test]
 async fn a_restore_voids_invitations_and_sessions_and_keeps_accepted_keys() {
@@ -43,7 +41,7 @@ async fn a_restore_voids_invitations_and_sessions_and_keeps_accepted_keys() {
 
     rig.coordinator.take().unwrap().terminate().await;
     std::fs::remove_dir_all(rig.path("data/db")).unwrap();
-    let restore = std::process::Command::new(binary("parallax-coordinator"))
+    let restore = support::process::command("parallax-coordinator")
         .args([
             "restore",
             &rig.path("backup"),

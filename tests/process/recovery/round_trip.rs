@@ -2,8 +2,7 @@
 
 use fastrand::Rng;
 use serde_json::{Value, json};
-
-use crate::rig::Rig;
+use support::rig::Rig;
 
 /// The documented limit of a request's body.
 const MAX_BODY_BYTES: usize = 64 << 10;

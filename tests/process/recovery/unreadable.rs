@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 use store::{Collection, Kind, Store, Transaction};
 use store_postgres::testing::Server as Database;
 use store_rocksdb::{Durability, Options, RocksStore};
+use support::rig::{ALLOW, Canaries, Rig};
 use support::wait;
 use testbed::receivers::{Receiver, Service};
 
 use super::{incident, start_replica, until_resolved};
-use crate::rig::{ALLOW, Canaries, Rig};
 
 async fn put_nested(store: &impl Store, name: &str, depth: usize) {
     let argument = (0..depth).fold(json!(1), |inner, _| json!([inner]));

@@ -8,10 +8,10 @@ use store::{Collection, EvidenceKey, History as _, RollupKey, Store as _, Transa
 use store_postgres::testing::Server;
 use store_rocksdb::{Durability, Options, RocksStore};
 use support::http_client::send;
+use support::rig::Rig;
 use window::{Level, Rollup};
 
 use crate::monitor_options::{restart, run_offline, stop};
-use crate::rig::Rig;
 
 const HOUR_MS: u64 = 3_600_000;
 

@@ -8,10 +8,9 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
+use support::rig::{ALLOW, Canaries, Rig};
 use testbed::receivers::{Receiver, Service};
 use tokio::net::TcpListener;
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 /// Each monitor is named after the reason that it must get.
 const MONITORS: [&str; 5] = [

@@ -5,9 +5,9 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use support::process::Daemon;
 use support::receiver::Receiver;
+use support::rig::Canaries;
 
 use super::{Mesh, Secrets, start};
-use crate::rig::Canaries;
 
 /// Its punctuation is escaped in URLs, JSON and HTML. It is in lower case, as the server reads it.
 const KEY: &str = "k7c2/nq9x+ar4y&e8ch/0e5d+w3zt&6mb1";

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::process::Command;
 
 use serde_json::json;
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use testbed::ca::{Ca, Flaw};
 use testbed::dns::NameServer;
 use testbed::proxy::{Fault, Path};
@@ -92,7 +91,7 @@ impl Network {
                 json!({ "agent": agent.name, "region": agent.region, "provider": agent.provider });
             let token = site.call("POST", "tokens", &place).await;
             let peers = testbed::free_address();
-            let mut command = Command::new(binary("parallax-agent"));
+            let mut command = support::process::command("parallax-agent");
             command.env("PARALLAX_TOKEN", token["token"].as_str().unwrap());
             command.args(["--allow", "127.0.0.0/8", "--canaries", &canaries]);
             command.args(["--resolver", &resolver.address().to_string()]);

@@ -2,13 +2,12 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use store_rocksdb::{Durability, Options, RocksStore};
 use support::http_client::{Response, client};
-use support::process::{Daemon, binary};
+use support::process::Daemon;
 use support::processes::wall_ms;
 use support::real::faketime;
 use tempfile::TempDir;
@@ -63,10 +62,7 @@ impl Site {
 
     /// Starts the coordinator, with its clock set to `at_ms` if that is given.
     pub(crate) async fn start(&mut self, at_ms: Option<u64>) {
-        let mut command = Command::new(binary("parallax-coordinator"));
-        command.arg("--data-dir").arg(self.path("data"));
-        command.args(["--grpc-listen", &self.grpc.to_string()]);
-        command.args(["--http-listen", &self.http.to_string()]);
+        let mut command = support::process::coordinator(self.grpc, self.http, self.path("data"));
         command.args(["--public-listen", &self.public.to_string()]);
         command.args(["--external-url", &self.url(), "--allow", "127.0.0.0/8"]);
         // SLOs count the raw evidence, and older minute rollups would only take time to build.

@@ -5,12 +5,11 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client, send};
+use support::rig::{ALLOW, Canaries, Rig};
 use support::wait;
 use testbed::free_address;
 use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
-
-use crate::rig::{ALLOW, Canaries, Rig};
 
 async fn call(rig: &Rig, method: &str, route: &str, body: Value) -> Value {
     let response = rig.call(method, route, &body).await;

@@ -3,9 +3,9 @@
 use serde_json::json;
 use store::Store as _;
 use store_rocksdb::{Durability, Options, RocksStore};
+use support::rig::Rig;
 
 use super::monitor_names;
-use crate::rig::Rig;
 
 /// Stores a definition that 0.5.0 accepted, and that the API now refuses.
 async fn store_deep_monitor(rig: &Rig) {

@@ -2,10 +2,10 @@
 
 use model::MonitorId;
 use serde_json::{Value, json};
+use support::rig::Rig;
 use support::terminal::Caller;
 
 use super::{monitor_names, on_terminal};
-use crate::rig::Rig;
 
 const URL: &str = "http://127.0.0.1:9/wiki";
 const SIMILAR_URL: &str = "http://127.0.0.1:9/wiki/mcp";

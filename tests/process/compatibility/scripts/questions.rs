@@ -1,10 +1,10 @@
 //! A script on a terminal is asked only the questions that 0.5.0 asked.
 
 use serde_json::json;
+use support::rig::Rig;
 use support::terminal::Caller;
 
 use super::{monitor_names, on_terminal};
-use crate::rig::Rig;
 
 /// Each of these commands asks a person.
 const COMMANDS: [&str; 4] = [
@@ -15,7 +15,7 @@ const COMMANDS: [&str; 4] = [
 ];
 
 async fn with_resources() -> Rig {
-    let rig = Rig::start(&crate::rig::ALLOW).await;
+    let rig = Rig::start(&support::rig::ALLOW).await;
     let all = json!({
         "monitors": {
             "docs": { "url": rig.url, "headers": { "x-key": "s3cret" } },
