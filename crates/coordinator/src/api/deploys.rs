@@ -105,25 +105,33 @@ pub(super) async fn start_gate(
         let timeout = timeout.filter(|timeout| *timeout <= MAX_DEPLOY_TIMEOUT);
         timeout.ok_or("must be a duration of at most 2h, such as 15m")
     })?;
+
+    let deploys = &state.features.deploys;
     // A request that names no deploy may get that of another job, whose rollout it does not know.
-    let is_after_rollout =
-        query.flag("after_rollout")? || is_from_deploy_command(&headers, &request);
+    // `deploy create --gate` of the releases up to 0.7.0 lacks `after_rollout`. It sends a key only
+    // after a request without one has returned a decision. Their `gate run` always sends a key.
+    let is_after_rollout = query.flag("after_rollout")?;
+    let is_finished = request.deploy.is_some()
+        && (is_after_rollout
+            || lacks_after_rollout(&headers)
+                && (request.key.is_none() || deploys.has_judged_deploy(&key, &request).await?));
     let rollout = RolloutWait {
-        is_finished: is_after_rollout && request.deploy.is_some(),
+        is_finished,
         timeout,
     };
 
-    let deploys = &state.features.deploys;
     let (gate, written) = deploys.start_gate(&key, request, rollout).await?;
     Ok(respond(&gate, written, &gate.monitor))
 }
 
-/// Recognises `deploy create --gate` of the releases up to 0.7.0, which lack `after_rollout`. Their
-/// `gate run` always sends a key.
-fn is_from_deploy_command(headers: &http::HeaderMap, request: &GateRequest) -> bool {
-    let user_agent = headers.get(http::header::USER_AGENT);
-    user_agent.is_some_and(|value| value.as_bytes().starts_with(b"parallax/"))
-        && request.key.is_none()
+/// Returns whether the request is from the CLI of a release up to 0.7.0.
+fn lacks_after_rollout(headers: &http::HeaderMap) -> bool {
+    let minor_version = || {
+        let user_agent = headers.get(http::header::USER_AGENT)?.to_str().ok()?;
+        let (minor, _) = user_agent.strip_prefix("parallax/0.")?.split_once('.')?;
+        minor.parse::<u32>().ok()
+    };
+    minor_version().is_some_and(|minor| minor <= 7)
 }
 
 pub(super) async fn list_gates(
