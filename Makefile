@@ -327,7 +327,7 @@ nextest-quick: rocksdb tools
 nextest-long: rocksdb tools
 	@$(RUN_TESTS) long --cargo-profile $(PROFILE)
 
-# The long tests open the data of the older releases. This adds that of the two latest.
+# The long tests open the data of the older releases. This adds the short ones.
 test-releases: rocksdb tools
 	@$(RUN_TESTS) short --cargo-profile $(PROFILE) -E 'test(/^compatibility::/)'
 

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// A poll of the API takes several milliseconds of CPU time, and many tests wait at once.
-const POLLS_PER_SECOND: u64 = 4;
+/// A poll of the API takes several milliseconds of CPU time, and many tests wait at once. The pauses
+/// therefore grow with the wait.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_millis(700);
 
 /// Waits until `condition` holds for what `read` returns, and returns that.
 ///
@@ -18,15 +20,21 @@ pub async fn value<T: Debug>(
     mut read: impl AsyncFnMut() -> T,
     condition: impl Fn(&T) -> bool,
 ) -> T {
-    let mut last = read().await;
-    for _ in 0..seconds * POLLS_PER_SECOND {
+    let mut waited = Duration::ZERO;
+    loop {
+        let last = read().await;
         if condition(&last) {
             return last;
         }
-        sleep(Duration::from_millis(1000 / POLLS_PER_SECOND)).await;
-        last = read().await;
+        assert!(
+            waited.as_secs() < seconds,
+            "timed out waiting for {what}: {last:#?}"
+        );
+
+        let pause = (waited / 8).clamp(FIRST_PAUSE, LONGEST_PAUSE);
+        sleep(pause).await;
+        waited += pause;
     }
-    panic!("timed out waiting for {what}: {last:#?}");
 }
 
 /// Waits until `condition` holds.

@@ -361,6 +361,17 @@ async fn running_gates_are_bounded_and_an_override_ends_one() {
 
 #[tokio::test]
 async fn a_new_attempt_with_an_old_key_gets_a_new_gate() {
+    attempt_again(&["c", "d", "c"], &[]).await;
+}
+
+#[tokio::test]
+async fn an_attempt_after_an_outage_or_a_recovery_gets_a_new_gate() {
+    let changes = [(Some(500), "outage", "rollback"), (None, "up", "promote")];
+    attempt_again(&["c"], &changes).await;
+}
+
+/// Promotes each version, and then tries `c` after each change of the server's status.
+async fn attempt_again(versions: &[&str], changes: &[(Option<u16>, &str, &str)]) {
     let scene = Scene::start().await;
     let coordinator = &scene.coordinator;
     let mut spec = get(coordinator, "monitors/docs").await["spec"].take();
@@ -384,11 +395,10 @@ async fn a_new_attempt_with_an_old_key_gets_a_new_gate() {
             gate["id"]
         );
     };
-    for hash in ["c", "d", "c"] {
+    for hash in versions {
         attempt(hash, "promote").await;
     }
-    for (status, verdict, decision) in [(Some(500), "outage", "rollback"), (None, "up", "promote")]
-    {
+    for &(status, verdict, decision) in changes {
         scene.server.script(|script| script.status = status);
         until(coordinator, "monitors/docs/status", |it| {
             it["verdict"] == verdict

@@ -316,3 +316,31 @@ upgrades!(from_0_4, "0.4.0");
 upgrades!(from_0_5, "0.5.0");
 upgrades!(from_0_6, "0.6.0");
 upgrades!(from_0_7, "0.7.0");
+
+/// The release that `make test` upgrades from. It does not wait for a recovery, which takes a minute.
+const LATEST: &str = "0.7.0";
+const LATEST_DATABASE: &str = "0.7.0/postgres";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_latest_store_and_agent_state_open_whole() {
+    let Some(recording) = Recording::unpack(LATEST) else {
+        return;
+    };
+    let channels = Channels::serve(&recording).await;
+    let _coordinator = recording.open().await;
+    channels.assert_upgraded(&recording).await;
+    resume_agent(&recording).await;
+    channels.resolve_by_hand(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_latest_database_opens_whole() {
+    let recording = Recording::unpack(LATEST_DATABASE);
+    let (Some(database), Some(recording)) = (Database::start_or_skip(), recording) else {
+        return;
+    };
+    let channels = Channels::serve(&recording).await;
+    let _coordinator = recording.load(&database).await;
+    channels.assert_upgraded(&recording).await;
+    channels.resolve_by_hand(&recording).await;
+}
