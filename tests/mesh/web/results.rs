@@ -114,7 +114,7 @@ async fn trial_shows_a_private_result_and_offers_an_assertion_that_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn error_without_the_flag_warns_until_it_is_ignored() {
+async fn error_without_the_flag_warns_until_it_is_ignored_or_asserted() {
     let coordinator = Coordinator::start().await;
     let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
     let (mut spec, is_dead) = notes_server().await;
@@ -157,23 +157,13 @@ async fn error_without_the_flag_warns_until_it_is_ignored() {
         .until("/ui/incidents/1", "now ignores this warning")
         .await;
     browser.until("/ui/monitors/docs", "(ignored)").await;
-}
 
-#[tokio::test]
-async fn the_assertion_in_a_status_turns_an_error_result_into_a_page() {
-    let coordinator = Coordinator::start().await;
-    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
-    let (mut spec, is_dead) = notes_server().await;
-    is_dead.store(true, Ordering::Relaxed);
-    spec["calls"] = json!([{ "name": "list_notes" }]);
-    api(&coordinator, "PUT", "monitors/docs", spec.clone()).await;
-    let offered =
-        async || coordinator.status("docs").await["error_results"][0]["assertion"].clone();
-    let assertion = support::wait::value(90, "an offer", offered, Value::is_object).await;
-
-    spec["calls"][0]["expect"] = json!({ "assert": [assertion] });
+    let status = coordinator.status("docs").await;
+    spec["calls"][0]["expect"] = json!({ "assert": [status["error_results"][0]["assertion"]] });
     api(&coordinator, "PUT", "monitors/docs", spec).await;
-    let critical = async || read(&coordinator, "incidents?severity=critical").await;
-    let is_listed = |list: &Value| list["incidents"][0]["monitors"] == json!(["docs"]);
-    support::wait::value(90, "a page", critical, is_listed).await;
+    browser.until("/ui/incidents", "/ui/incidents/2").await;
+    assert_eq!(
+        read(&coordinator, "incidents/2").await["severity"],
+        "critical"
+    );
 }
