@@ -141,6 +141,15 @@ async fn login_of_a_new_monitor_survives_rotations_and_an_edit() {
     lab.user.run(edit).await.ok();
     tokio::join!(lab.until_another("refreshes"), lab.until_another("calls"));
     assert_eq!(lab.count("badRefreshes").await, 0);
+    let uptime = async || {
+        let history = lab
+            .coordinator
+            .call("GET", "/api/v1/monitors/board/history", "")
+            .await;
+        history.json()["total"]["uptime"].clone()
+    };
+    let uptime = support::wait::value(120, "a history", uptime, serde_json::Value::is_number).await;
+    assert_eq!(uptime, 1.0);
 
     let hint = format!("`parallax auth login {} --monitor board`", lab.url("mcp"));
     lab.shell(ADD).see(&hint).await;
