@@ -24,9 +24,39 @@ pub fn is_credential(name: &str) -> bool {
     KEYWORDS.iter().any(|word| name.contains(word))
 }
 
+/// Returns whether a header has the name of a credential, and a secret in its value. An unset
+/// variable leaves an empty value, or only a scheme such as `Bearer`.
+#[must_use]
+pub fn holds_credential(name: &str, value: &[u8]) -> bool {
+    const WITHOUT_SECRET: [&[u8]; 4] = [b"", b"bearer", b"basic", b"token"];
+    let value = value.trim_ascii();
+    is_credential(name)
+        && !WITHOUT_SECRET
+            .iter()
+            .any(|word| value.eq_ignore_ascii_case(word))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_header_without_a_secret_is_no_credential() {
+        for (name, value, expected) in [
+            ("X-Api-Key", "", false),
+            ("Authorization", "Bearer ", false),
+            ("Authorization", " bearer", false),
+            ("Authorization", "Bearer a", true),
+            ("X-Api-Key", "a", true),
+            ("X-Team", "a", false),
+        ] {
+            assert_eq!(
+                holds_credential(name, value.as_bytes()),
+                expected,
+                "{name}: {value}"
+            );
+        }
+    }
 
     #[test]
     fn validates_header_names_and_values() {

@@ -77,8 +77,8 @@ fn header_secrets<'a>(name: &str, value: &'a str) -> impl Iterator<Item = &'a st
 #[must_use]
 pub fn has_credential(headers: &HeaderMap) -> bool {
     headers
-        .keys()
-        .any(|name| model::header::is_credential(name.as_str()))
+        .iter()
+        .any(|(name, value)| model::header::holds_credential(name.as_str(), value.as_bytes()))
 }
 
 fn is_sensitive_header(name: &str) -> bool {

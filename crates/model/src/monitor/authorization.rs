@@ -233,13 +233,16 @@ impl Authorization {
 
 impl MonitorSpec {
     /// Returns whether the monitor has a credential: OAuth settings, a client certificate, or a
-    /// header whose name suggests one.
+    /// header that [holds one](crate::header::holds_credential).
     #[must_use]
     pub fn has_credential(&self) -> bool {
-        let mut names = self.headers.keys();
-        self.authorization.is_some()
-            || self.client_key.is_some()
-            || names.any(|name| crate::header::is_credential(name))
+        self.authorization.is_some() || self.client_key.is_some() || self.has_key()
+    }
+
+    pub(super) fn has_key(&self) -> bool {
+        let mut headers = self.headers.iter();
+        headers
+            .any(|(name, value)| crate::header::holds_credential(name, value.expose().as_bytes()))
     }
 
     /// Returns `credential_expires_at` in seconds since the Unix epoch, if it is set and valid.

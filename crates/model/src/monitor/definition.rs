@@ -104,11 +104,7 @@ impl MonitorDefinition {
     /// Returns whether probes end at the server's login, because the monitor has no token or key.
     #[must_use]
     pub fn checks_only_login(&self) -> bool {
-        let has_key = self
-            .headers
-            .keys()
-            .any(|it| crate::header::is_credential(it));
-        self.options.login_check && self.authorization.is_none() && !has_key
+        self.options.login_check && self.authorization.is_none() && !self.has_key()
     }
 
     /// Like [`MonitorSpec::changes_from`], with the options.

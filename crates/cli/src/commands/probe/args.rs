@@ -281,10 +281,10 @@ impl Args {
 
     /// Returns whether the probe authenticates itself.
     pub(crate) fn has_credential(&self) -> bool {
-        let mut names = self.header.iter().filter_map(|line| line.split_once(':'));
+        let mut headers = self.header.iter().filter_map(|line| line.split_once(':'));
         self.bearer_file.is_some()
             || self.credential.is_given()
-            || names.any(|(name, _)| model::header::is_credential(&name.trim().to_lowercase()))
+            || headers.any(|(name, value)| model::header::holds_credential(name, value.as_bytes()))
     }
 
     /// Checks that HTTP/3 is usable, if an option requires it.
