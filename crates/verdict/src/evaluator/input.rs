@@ -73,7 +73,7 @@ impl Evaluator {
             return observations.map_or((), |it| self.handle_overtaken(arrival, it));
         }
         let results = &mut self.results;
-        results.ballots[index].record_result();
+        results.ballots[index].record_result(&seen.outcome, now);
         results.edges.record(index, seen, now);
         let versions = &mut results.server_versions;
         versions.record(&mut results.ballots, index, seen, now);

@@ -70,6 +70,8 @@ enum Behavior {
     ToolFails,
     /// The agent's own network is down.
     Offline,
+    /// The agent's host has no route to the target.
+    Unrouted,
     /// The agent is not running.
     Dead,
     Slow,
@@ -262,6 +264,12 @@ impl World {
                 let step_timeout = self.evaluator.policy.timeout.min(10 * SECOND);
                 (failed(Step::Initialize, Reason::TcpTimeout), step_timeout)
             }
+            Behavior::Unrouted => (
+                Outcome::Inconclusive {
+                    reason: Reason::ProberInternal,
+                },
+                1,
+            ),
             Behavior::Denied => (failed(Step::Initialize, Reason::AuthTokenRejected), 50),
             Behavior::Limited => (failed(Step::Initialize, Reason::RateLimited), 50),
             Behavior::Unavailable => (failed(Step::Initialize, Reason::Upstream5xx), 50),

@@ -120,6 +120,7 @@ impl Witnesses {
             0
         };
         let mut departed = departed.fold(0, |set, (index, _)| set | 1 << index);
+        departed |= ballots.set_of(|index| ballots[index].unable_since().is_some_and(is_long_ago));
         // A block must not end a large fleet's wait for its missing agents.
         let without = |set: Set| self.panel.matched(self.panel.all() & !set);
         if self.blocked != 0

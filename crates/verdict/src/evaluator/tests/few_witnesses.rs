@@ -167,3 +167,25 @@ fn quorum_does_not_grow_when_agents_are_down() {
     world.run(900 * SECOND);
     assert_eq!(world.evaluator.standing().verdict, Verdict::Outage);
 }
+
+#[test]
+fn agents_without_a_route_do_not_delay_an_outage() {
+    const OUTAGE: Ms = 600 * SECOND;
+    for unrouted in [2, 4, 6] {
+        let plan = move |agent: usize, now: Ms| match now {
+            _ if agent < unrouted => Behavior::Unrouted,
+            ..OUTAGE => Behavior::Healthy,
+            _ => Behavior::Refused,
+        };
+        let mut world = World::new(8, Box::new(plan));
+        world.run(OUTAGE);
+        assert_eq!(world.log.last().unwrap().verdict, Verdict::Up, "{unrouted}");
+
+        world.run(OUTAGE + 40 * SECOND);
+        assert_eq!(
+            world.log.last().unwrap().verdict,
+            Verdict::Outage,
+            "{unrouted}"
+        );
+    }
+}

@@ -5,6 +5,8 @@
 
 use std::ops::{Index, IndexMut};
 
+use model::{Outcome, Reason};
+
 use super::latency::Latency;
 use super::vote::{Observation, Vote};
 use crate::witness::Set;
@@ -60,6 +62,8 @@ pub(crate) struct Unsettled {
     /// Until when the target has declared itself unavailable, if the last probe got a 503 with
     /// `Retry-After`.
     pub(crate) unavailable_until: Option<Ms>,
+    /// Since when a fault of the agent's host has made every probe inconclusive.
+    pub(crate) unable_since: Option<Ms>,
 }
 
 impl Ballot {
@@ -83,6 +87,10 @@ impl Ballot {
         since.is_some_and(|since| now.saturating_sub(since) <= ttl)
     }
 
+    pub(crate) fn unable_since(&self) -> Option<Ms> {
+        self.unsettled.as_ref()?.unable_since
+    }
+
     /// Returns the unsettled state, creating it if necessary.
     pub(crate) fn unsettled_or_default(&mut self) -> &mut Unsettled {
         self.unsettled.get_or_insert_default()
@@ -100,8 +108,13 @@ impl Ballot {
     }
 
     /// Records that a result arrived, and clears everything that the agent was expected to report.
-    pub(crate) fn record_result(&mut self) {
+    pub(crate) fn record_result(&mut self, outcome: &Outcome, now: Ms) {
         self.has_reported = true;
+        if outcome.reason() == Some(Reason::ProberInternal) {
+            self.unsettled_or_default().unable_since.get_or_insert(now);
+        } else if let Some(unsettled) = &mut self.unsettled {
+            unsettled.unable_since = None;
+        }
         if let Some(unsettled) = &mut self.unsettled {
             (unsettled.pending, unsettled.began) = (None, None);
             (unsettled.slow_since, unsettled.unavailable_until) = (None, None);
