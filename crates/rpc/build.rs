@@ -10,10 +10,13 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 26] = [
+const ADDED: [(&str, &str); 29] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
+    ("Heartbeat", "is_stalling"),
+    ("Heartbeat", "lacks_ipv4"),
+    ("Heartbeat", "lacks_ipv6"),
     ("Heartbeat", "proxy_fault"),
     ("LatencyWindow", "parts"),
     ("ProbeOutcome", "address_checks"),

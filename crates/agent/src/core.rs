@@ -248,6 +248,8 @@ impl Core {
 
     /// Waits for one event and handles it. Returns at `wake_at` if none arrives.
     async fn handle_next_event(&mut self, inbox: &mut Inbox, wake_at: Instant) {
+        let is_probing = !self.probes.is_empty();
+        let wake_at = self.health.stalls.handle_wait(wake_at, is_probing, now());
         tokio::select! {
             biased;
             event = inbox.disk.recv(), if self.persistence.disk().is_some() => {

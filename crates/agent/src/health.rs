@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use dial::Dialer;
@@ -19,10 +20,12 @@ use crate::canary::{self, Lookup, Reached};
 use crate::clock::{Clock, now, wall_ms};
 use crate::disk::Disk;
 use crate::lag::Lag;
+use crate::lost_time::LostTime;
 use crate::other_monitors::OtherMonitors;
 use crate::peers::Peers;
 use crate::record;
 use crate::self_test::{Failure, Masks, RoundId, SelfTest, may_be_resolver_fault};
+use crate::stalls::Stalls;
 
 /// The first self-test round starts at a random time within this period after startup.
 const FIRST_ROUND_JITTER: Duration = Duration::from_secs(1);
@@ -50,6 +53,7 @@ pub(crate) struct Health {
     pub(crate) self_test: SelfTest,
     pub(crate) peers: Peers,
     pub(crate) lag: Lag,
+    pub(crate) stalls: Stalls,
     canaries: Vec<String>,
     dialer: Dialer,
     canary_checks: JoinSet<CanaryResult>,
@@ -70,9 +74,18 @@ impl Health {
             self_test: SelfTest::new(canaries, ages, first_at, boot),
             peers,
             lag: Lag::new(boot),
+            stalls: Stalls::default(),
             canaries: canaries.to_vec(),
             dialer,
             canary_checks: JoinSet::new(),
+        }
+    }
+
+    /// Returns what this host lost while a probe ran.
+    pub(crate) fn lost_time(&mut self, probe: &Range<Instant>, at: Instant) -> LostTime {
+        LostTime {
+            stalls: self.stalls.within(probe, at),
+            lookup: self.self_test.dns_time(),
         }
     }
 
@@ -162,6 +175,7 @@ impl Health {
             peers_ok: peers.answered,
             peers: self.peers.path_stats(),
             scheduler_lag_us: record::micros(self.lag.worst(at)),
+            is_stalling: self.stalls.are_frequent(at),
             dns_failing: self.self_test.is_dns_failing(),
             dns_us: self.self_test.dns_time().map(record::micros),
             ..Default::default()

@@ -59,6 +59,7 @@ mod item;
 mod lag;
 mod link;
 mod local_schedule;
+mod lost_time;
 mod metrics;
 mod module;
 mod monitor_memory;
@@ -75,6 +76,7 @@ mod self_test;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 mod spool;
+mod stalls;
 mod token;
 mod tool_lists;
 mod version;

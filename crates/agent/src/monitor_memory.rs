@@ -4,6 +4,7 @@ mod era_checks;
 mod pause_limits;
 mod responder;
 mod responses;
+mod routes;
 mod slow;
 
 use crate::other_monitors::OtherMonitors;
@@ -12,6 +13,7 @@ use era_checks::EraChecks;
 use pause_limits::PauseLimits;
 use responder::ResponderLog;
 use responses::ResponseLog;
+use routes::MissingRoutes;
 use slow::SlowDetector;
 
 #[derive(Default)]
@@ -23,6 +25,7 @@ pub(crate) struct MonitorMemory {
     pub(crate) tool_lists: ToolLists,
     pub(crate) pause_limits: PauseLimits,
     pub(crate) other_monitors: OtherMonitors,
+    pub(crate) missing_routes: MissingRoutes,
 }
 
 impl MonitorMemory {
@@ -45,6 +48,7 @@ impl MonitorMemory {
             tool_lists,
             pause_limits,
             other_monitors,
+            missing_routes,
         } = self;
         responders.remove(monitor);
         responses.remove(monitor);
@@ -53,5 +57,6 @@ impl MonitorMemory {
         tool_lists.remove(monitor);
         pause_limits.remove(monitor);
         other_monitors.remove(monitor);
+        missing_routes.remove(monitor);
     }
 }

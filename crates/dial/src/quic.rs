@@ -125,7 +125,9 @@ impl Dialer {
             mut connecting,
             socket,
             address,
-        } = first_response.await?;
+        } = first_response
+            .await
+            .map_err(|error| self.blame(allowed, error))?;
         RebindingGuard::record(self, endpoint, address.ip());
         watch(Progress::Connected(address));
         watch(Progress::Phase(Phase::Tls));

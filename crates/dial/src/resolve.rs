@@ -292,28 +292,49 @@ async fn merge_families(
     other: impl Future<Output = Result<Resolved, DialError>>,
     wait: Wait,
 ) -> Result<Resolved, DialError> {
-    match first {
-        Err(first) => other.await.map_err(|other| more_informative(first, other)),
-        Ok(mut first) => {
-            // If the first addresses have no route, as with IPv6 on an IPv4-only host, wait for the
-            // others.
-            let is_routable = first.addresses.iter().any(|ip| has_route(*ip));
-            let other = match wait {
-                Wait::First if is_routable => {
-                    tokio::time::timeout(RESOLUTION_DELAY, other).await.ok()
-                }
-                Wait::First | Wait::Both => Some(other.await),
+    let mut first = match first {
+        Ok(first) => first,
+        Err(first) => {
+            return match other.await {
+                Ok(other) => unless_only_unusable(other, first),
+                Err(other) => Err(more_informative(first, other)),
             };
-            if let Some(Ok(other)) = other {
-                first.ttl = first.ttl.min(other.ttl);
-                first.addresses.extend(other.addresses);
-                // Put IPv6 first, as the system resolver does.
-                first.addresses.sort_by_key(IpAddr::is_ipv4);
-                first.addresses.truncate(MAX_ADDRESSES);
-            }
+        }
+    };
+
+    // If the first addresses have no route, as with IPv6 on an IPv4-only host, wait for the others.
+    let is_routable = first.addresses.iter().any(|ip| has_route(*ip));
+    let other = match wait {
+        Wait::First if is_routable => tokio::time::timeout(RESOLUTION_DELAY, other).await.ok(),
+        Wait::First | Wait::Both => Some(other.await),
+    };
+    match other {
+        Some(Ok(other)) => {
+            first.ttl = first.ttl.min(other.ttl);
+            first.addresses.extend(other.addresses);
+            // Put IPv6 first, as the system resolver does.
+            first.addresses.sort_by_key(IpAddr::is_ipv4);
+            first.addresses.truncate(MAX_ADDRESSES);
             Ok(first)
         }
+        Some(Err(other)) => unless_only_unusable(first, other),
+        None => Ok(first),
     }
+}
+
+/// Returns the failure of the query for IPv4 addresses if this host cannot use the IPv6 ones. The
+/// fault is then the name server's, and not a missing route.
+fn unless_only_unusable(found: Resolved, other: DialError) -> Result<Resolved, DialError> {
+    let has_failed = matches!(other.reason, Reason::DnsServfail | Reason::DnsTimeout);
+    if has_failed
+        && found
+            .addresses
+            .iter()
+            .all(|ip| ip.is_ipv6() && !has_route(*ip))
+    {
+        return Err(other);
+    }
+    Ok(found)
 }
 
 /// Returns the more informative error. NXDOMAIN applies to the whole name, and a failed query says

@@ -294,7 +294,11 @@ fn instances(
 }
 
 fn check_health(health: Option<&HealthReport>, sequence: &mut Sequence) {
-    let Some(result) = health else { return };
+    // The prober's own fault says nothing about the endpoint.
+    let is_judged = |result: &&HealthReport| result.reason != Some(model::Reason::ProberInternal);
+    let Some(result) = health.filter(is_judged) else {
+        return;
+    };
     let (id, step) = (CheckId::HealthExpected, Step::Close);
     let detail = result.detail.as_deref().unwrap_or_default();
     let findings = sequence.findings_mut();

@@ -1,5 +1,6 @@
 //! Moves records through the agent: into the spool, onto disk and into frames for the coordinator.
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use rpc::internal::v1;
@@ -156,7 +157,10 @@ impl Core {
         if !self.stream.is_open() {
             return;
         }
+        let (routes, monitors) = (&self.memory.missing_routes, self.schedule.items.len());
         let heartbeat = v1::Heartbeat {
+            lacks_ipv4: routes.lacks(IpAddr::is_ipv4, monitors),
+            lacks_ipv6: routes.lacks(IpAddr::is_ipv6, monitors),
             sent_at_us: record::micros(self.clock.since_boot(at)),
             wall_unix_ms: telemetry::clock::wall().as_millisecond(),
             draining: self.is_draining,

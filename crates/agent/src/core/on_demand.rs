@@ -164,7 +164,8 @@ impl Core {
         // Detection would send a modern request to an old server whose handshake is failing.
         let known = self.eras.lookup(job.plan.url.as_url().as_str());
         job.plan.known = known.filter(|record| model::internal::is_old_revision(record.revision));
-        let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
+        let (mut dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
+        dial::internal::MissingRoute::watch(&mut dialer);
         let run = Run {
             id,
             cancel: cancel.clone(),

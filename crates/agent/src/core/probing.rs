@@ -5,9 +5,11 @@
 
 mod eras;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use dial::internal::MissingRoute;
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
@@ -30,6 +32,9 @@ pub(super) struct FinishedProbe {
     item: Arc<Item>,
     cause: Cause,
     started: Instant,
+    ended: Instant,
+    /// An address of a name to which this host has no route.
+    unroutable: Option<IpAddr>,
     trace: Option<TraceId>,
     report: Box<Report>,
     response: Option<Box<Captured>>,
@@ -146,7 +151,8 @@ impl Core {
             calls_tools: !job.plan.calls.is_empty(),
             slow_at: slow_at.filter(|_| !is_confirmation),
         };
-        let (dialer, cancel) = (template.dialer(&self.dialer), self.cancel.clone());
+        let (mut dialer, cancel) = (template.dialer(&self.dialer), self.cancel.clone());
+        let missing_route = MissingRoute::watch(&mut dialer);
         let comparer = self.memory.tool_lists.comparer(&item.monitor);
         let check = self.memory.era_checks.plan(&item, is_confirmation);
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
@@ -171,6 +177,8 @@ impl Core {
                 item,
                 cause,
                 started,
+                ended: started + took,
+                unroutable: missing_route.address(),
                 trace,
                 report: Box::new(survey.report),
                 response: response.map(Box::new),
@@ -206,8 +214,22 @@ impl Core {
         }
     }
 
+    /// Keeps the faults of this host out of the server's result, and notes them for the heartbeat.
+    fn excuse_host(&mut self, done: &mut FinishedProbe) {
+        let monitor = &done.item.monitor;
+        if self.schedule.items.contains(monitor) {
+            self.memory
+                .missing_routes
+                .handle_probe(monitor, done.unroutable);
+        }
+
+        let lost = self.health.lost_time(&(done.started..done.ended), now());
+        lost.remove_from(&mut done.report, &done.item.spec.template.plan);
+    }
+
     /// Spools the records for a finished probe and updates the state that depends on it.
     fn record_result(&mut self, mut done: FinishedProbe) {
+        self.excuse_host(&mut done);
         crate::probe_proxy::add_hint(&mut done.report);
         self.remember_era(&done);
         self.apply_other_era(&mut done);
