@@ -1,8 +1,10 @@
-//! Warns about the faults of agents: silence, packet loss, slow or failing DNS, and a failed disk or proxy.
+//! Warns about the faults of agents: silence, packet loss, slow or failing DNS, a failed disk or proxy,
+//! a missing route, stalls, and a copied identity.
 //!
 //! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
 //! fault together form a *cohort*, which has one incident and one description.
 
+mod hosts;
 mod paths;
 #[cfg(test)]
 mod tests;
@@ -20,6 +22,7 @@ use verdict::internal::Site;
 
 use crate::detectors::network::warned_channels;
 use crate::findings::{AgentState, Findings};
+pub use hosts::Hosts;
 pub use paths::PeerPath;
 use paths::{Reach, Survey};
 pub(crate) use text::{COORDINATOR_CUT, COORDINATOR_CUT_TITLE};
@@ -38,15 +41,22 @@ enum Trouble {
     Dns,
     Disk,
     Proxy,
+    Route,
+    Stalls,
+    /// Copies run, or have caused a lock.
+    Identity,
 }
 
 impl Trouble {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 8] = [
         Self::Silence,
         Self::Loss,
         Self::Dns,
         Self::Disk,
         Self::Proxy,
+        Self::Route,
+        Self::Stalls,
+        Self::Identity,
     ];
 
     fn subject(self, agent: &AgentState) -> Subject {
@@ -56,6 +66,9 @@ impl Trouble {
             Self::Dns => "resolver",
             Self::Disk => "disk",
             Self::Proxy => "proxy",
+            Self::Route => "route",
+            Self::Stalls => "scheduler",
+            Self::Identity => "identity",
         };
         Subject::new(IncidentKind::Mesh, format!("{part} {}", agent.name))
     }
@@ -67,9 +80,9 @@ impl Trouble {
             // A burst stays in the agents' statistics for 5 minutes.
             Self::Loss => 6 * MINUTE,
             Self::Dns => 3 * MINUTE,
-            Self::Proxy => 2 * MINUTE,
-            // The fault lasts until a restart, so the delay only lets agents share a warning.
-            Self::Disk => MINUTE / 2,
+            Self::Proxy | Self::Route => 2 * MINUTE,
+            // These are certain once they are found, so the delay only lets agents share a warning.
+            Self::Disk | Self::Stalls | Self::Identity => MINUTE / 2,
         }
     }
 
@@ -140,6 +153,7 @@ impl AgentFaults {
         });
         survey.has_disk_failed = std::mem::take(&mut findings.has_disk_failed);
         survey.proxy_faults = std::mem::take(&mut findings.proxy_faults);
+        survey.hosts = std::mem::take(&mut findings.hosts);
         survey.find_slow_dns(&std::mem::take(&mut findings.dns_times), |it| {
             engine.active_incident(&Trouble::Dns.subject(it)).is_some()
         });

@@ -36,6 +36,8 @@ pub struct Findings {
     pub has_disk_failed: BTreeMap<String, bool>,
     /// The fault of each reporting agent's proxy, if it has one.
     pub proxy_faults: BTreeMap<String, Option<String>>,
+    /// The other faults of the agents' hosts.
+    pub hosts: crate::agents::Hosts,
     /// How long a DNS lookup takes on each agent that has reported it.
     pub dns_times: BTreeMap<String, Ms>,
     /// Whether agents are enrolled and none can vote.

@@ -60,9 +60,7 @@ impl Obstacle {
             Self::MeshDown => (
                 "no_agents",
                 "no live agent left in the mesh",
-                Some(
-                    "Every agent is silent, has failed its self-test or is quarantined. `parallax agents` shows the state of each",
-                ),
+                Some("No agent can vote. `parallax agents` shows the state of each"),
             ),
             Self::NoAgent => (
                 "no_agents",

@@ -7,6 +7,7 @@ use model::verdict::Fault;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::internal::HostFault;
 use crate::{Lenient, Time};
 
 /// All enrolled agents, including revoked ones.
@@ -41,6 +42,27 @@ pub struct AgentListDetail {
     /// The listed agents whose version differs from the coordinator's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outdated: Vec<String>,
+    /// The faults of the reporting agents' hosts, by agent. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub host_faults: BTreeMap<String, Vec<Lenient<HostFault>>>,
+}
+
+impl AgentListDetail {
+    /// Returns what there is to say about an agent's host, or an empty list.
+    #[must_use]
+    pub fn notes(&self, agent: &str) -> Vec<&'static str> {
+        let network = [
+            (&self.dns_failing, "DNS fails"),
+            (&self.proxy_failing, "proxy fails"),
+            (&self.proxied, "proxied"),
+        ];
+        let has_agent = |agents: &[String]| agents.iter().any(|name| name == agent);
+        let network = network.into_iter().find(|(agents, _)| has_agent(agents));
+
+        let faults = self.host_faults.get(agent).into_iter().flatten();
+        let faults = faults.filter_map(|fault| Some(fault.known()?.note()));
+        faults.chain(network.map(|(_, note)| note)).collect()
+    }
 }
 
 impl From<AgentList> for AgentListDetail {
@@ -51,6 +73,7 @@ impl From<AgentList> for AgentListDetail {
             proxied: Vec::new(),
             proxy_failing: Vec::new(),
             outdated: Vec::new(),
+            host_faults: BTreeMap::new(),
         }
     }
 }

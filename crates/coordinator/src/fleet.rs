@@ -3,6 +3,7 @@
 pub(crate) mod commands;
 pub(crate) mod connections;
 pub(crate) mod contacts;
+mod copies;
 pub(crate) mod egress;
 pub(crate) mod failure_domains;
 pub(crate) mod peering;

@@ -90,16 +90,31 @@ impl MeshView<'_> {
         self.version.filter(|version| version != own)
     }
 
-    fn network_note(&self, agent: &Agent) -> Option<&'static str> {
-        let detail = self.detail?;
-        let notes = [
-            (&detail.dns_failing, "DNS fails"),
-            (&detail.proxy_failing, "Proxy fails"),
-            (&detail.proxied, "Proxied"),
-        ];
-        notes
-            .into_iter()
-            .find_map(|(agents, note)| agents.contains(&agent.id).then_some(note))
+    fn notes(&self, agent: &Agent) -> Vec<&'static str> {
+        self.detail
+            .map(|detail| detail.notes(&agent.id))
+            .unwrap_or_default()
+    }
+
+    fn has_host_fault(&self, agent: &Agent) -> bool {
+        self.detail
+            .is_some_and(|detail| detail.host_faults.contains_key(&agent.id))
+    }
+
+    fn agent_state(&self, agent: &Agent) -> State {
+        if agent.tone() == Tone::Up && self.has_host_fault(agent) {
+            return Tone::Degraded.named("Host fault");
+        }
+        agent.shown()
+    }
+
+    /// Returns the tone of the summary. A small mesh is not a faulty one.
+    fn tone(&self, witnesses: &Witnesses) -> Tone {
+        let is_healthy = |agent: &&Agent| self.agent_state(agent).tone == Tone::Up;
+        match witnesses.independent {
+            1.. if self.enrolled().iter().all(is_healthy) => Tone::Up,
+            _ => witnesses.tone().min(Tone::Degraded),
+        }
     }
 }
 

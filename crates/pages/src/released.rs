@@ -77,6 +77,7 @@ pub(crate) fn overview(page: &OverviewPage<'_>) -> askama::Result<String> {
         rows: &rows,
         incidents: page.incidents,
         agents: page.agents,
+        silent_agents: None,
         done: None,
         uncovered: None,
     };

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::internal::HostFault;
 use incident::Ms;
 use verdict::internal::Area;
 
 use super::Trouble;
+use super::hosts::Hosts;
 use crate::findings::AgentState;
 
 /// The loss of a path with fewer pings is ignored.
@@ -77,6 +79,7 @@ struct AreaPaths<'a> {
 pub(super) struct Survey<'a> {
     pub(super) has_disk_failed: BTreeMap<String, bool>,
     pub(super) proxy_faults: BTreeMap<String, Option<String>>,
+    pub(super) hosts: Hosts,
     /// The time of a lookup on each agent whose resolver is slow.
     pub(super) slow_dns: BTreeMap<&'a str, Ms>,
     pub(super) agents: &'a [AgentState],
@@ -118,6 +121,7 @@ impl<'a> Survey<'a> {
             agents,
             has_disk_failed: BTreeMap::new(),
             proxy_faults: BTreeMap::new(),
+            hosts: Hosts::default(),
             slow_dns: BTreeMap::new(),
             reach,
             measured,
@@ -180,14 +184,23 @@ impl<'a> Survey<'a> {
 
     /// Returns whether an agent has a fault, or `None` without evidence.
     pub(super) fn has(&self, trouble: Trouble, agent: &AgentState) -> Option<bool> {
+        let is_locked = self.hosts.locked.contains(&agent.name);
+        let has = |faults| self.hosts.has(&agent.name, faults);
         match trouble {
+            // The warning about the lock explains the silence.
+            Trouble::Identity if is_locked => Some(true),
+            Trouble::Silence if is_locked => None,
+            Trouble::Identity if agent.is_silent() => Some(false),
             // After a restart, a missing agent takes a while to count as silent again.
             Trouble::Silence => {
                 (agent.is_silent() || agent.is_connected).then_some(agent.is_silent())
             }
             Trouble::Loss => self.is_lossy.get(&*agent.name).copied(),
             Trouble::Disk => self.has_disk_failed.get(&agent.name).copied(),
-            Trouble::Dns | Trouble::Proxy if agent.is_silent() => None,
+            _ if agent.is_silent() => None,
+            Trouble::Route => has(&[HostFault::NoIpv4, HostFault::NoIpv6]),
+            Trouble::Stalls => has(&[HostFault::Stalls]),
+            Trouble::Identity => has(&[HostFault::Copied]),
             Trouble::Proxy => self.proxy_faults.get(&agent.name).map(Option::is_some),
             Trouble::Dns if self.slow_dns.contains_key(&*agent.name) => Some(true),
             Trouble::Dns => agent.is_dns_failing,

@@ -3,6 +3,7 @@
 use std::task::{Context, Poll, Waker};
 
 use api_types::incidents::Incident;
+use api_types::internal::HostFault;
 use incident::Observation;
 use resource::ResourceSet;
 
@@ -19,6 +20,7 @@ struct World {
     has_disk_failed: BTreeMap<String, bool>,
     proxy_faults: BTreeMap<String, Option<String>>,
     dns_times: BTreeMap<String, Ms>,
+    hosts: Hosts,
     now: Ms,
 }
 
@@ -50,6 +52,7 @@ impl World {
             has_disk_failed: BTreeMap::new(),
             proxy_faults: BTreeMap::new(),
             dns_times: BTreeMap::new(),
+            hosts: Hosts::default(),
             now: START,
         }
     }
@@ -59,6 +62,14 @@ impl World {
             it.fault = (is_silent.then_some(Fault::Silent), Some(self.now));
             (it.is_connected, it.is_voting) = (!is_silent, !is_silent);
         }
+    }
+
+    /// Lets an agent report that it has these faults and no others.
+    fn set_faults(&mut self, agent: &str, faults: &[HostFault]) {
+        let known = HostFault::ALL
+            .iter()
+            .map(|fault| (*fault, faults.contains(fault)));
+        self.hosts.faults.insert(agent.into(), known.collect());
     }
 
     fn kill(&mut self, place: &str) {
@@ -85,6 +96,7 @@ impl World {
             findings.has_disk_failed.clone_from(&self.has_disk_failed);
             findings.proxy_faults.clone_from(&self.proxy_faults);
             findings.dns_times.clone_from(&self.dns_times);
+            findings.hosts.clone_from(&self.hosts);
             findings.sights.push(Sight {
                 name: "docs".into(),
                 has_live_agent: !findings.is_mesh_down,
@@ -340,4 +352,53 @@ fn a_failing_proxy_warns_until_it_works() {
     assert_eq!(world.run(5).len(), 1);
     world.proxy_faults.insert("eu-aws".into(), None);
     assert!(world.run(3).is_empty());
+}
+
+#[test]
+fn each_fault_of_a_host_has_a_warning_that_outlasts_missing_evidence() {
+    for (fault, title) in [
+        (
+            HostFault::NoIpv4,
+            "Agent eu-aws has no IPv4 route to a server",
+        ),
+        (
+            HostFault::NoIpv6,
+            "Agent eu-aws has no IPv6 route to a server",
+        ),
+        (HostFault::Stalls, "Agent eu-aws keeps stalling"),
+        (HostFault::Copied, "Agent eu-aws runs on several hosts"),
+    ] {
+        let mut world = World::new();
+        world.set_faults("eu-aws", &[fault]);
+        assert_eq!(world.run(3), [title]);
+
+        // The coordinator has restarted.
+        world.hosts = Hosts::default();
+        assert_eq!(world.run(3), [title]);
+
+        world.set_faults("eu-aws", &[]);
+        assert_eq!(world.run(3), [""; 0]);
+    }
+}
+
+#[test]
+fn a_locked_agent_is_not_called_silent() {
+    let mut world = World::new();
+    world.set_faults("eu-aws", &[HostFault::Copied]);
+    world.run(2);
+    world.hosts.locked.insert("eu-aws".into());
+    world.set_silent("eu-aws", true);
+    assert_eq!(world.run(10), ["Agent eu-aws is locked"]);
+    assert!(
+        world
+            .incident(1)
+            .summary
+            .contains("`parallax agents confirm eu-aws`")
+    );
+
+    world.hosts.locked.clear();
+    assert_eq!(
+        world.run(7),
+        ["Agent eu-aws is silent, but peers still reach it"]
+    );
 }

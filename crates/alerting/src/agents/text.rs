@@ -17,12 +17,12 @@ pub(crate) const COORDINATOR_CUT: &str = "All agents went silent together at sev
     to the coordinator's network or its port for agents. Check its firewall and DNS name";
 
 /// The ways to refer to a cohort.
-struct Who<'a> {
-    names: BTreeSet<&'a str>,
+pub(super) struct Who<'a> {
+    pub(super) names: BTreeSet<&'a str>,
     /// The subject of a title, such as `Agents at aws (eu, us)`.
-    title: String,
+    pub(super) title: String,
     /// The agents within a sentence.
-    list: String,
+    pub(super) list: String,
 }
 
 impl<'a> Who<'a> {
@@ -62,7 +62,7 @@ impl<'a> Who<'a> {
         }
     }
 
-    fn pick(&self, singular: &'static str, plural: &'static str) -> &'static str {
+    pub(super) fn pick(&self, singular: &'static str, plural: &'static str) -> &'static str {
         if self.names.len() == 1 {
             singular
         } else {
@@ -79,6 +79,9 @@ pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Co
         Trouble::Dns => ("agent_dns", dns(&who, survey)),
         Trouble::Disk => ("spool_in_memory", disk(&who)),
         Trouble::Proxy => ("agent_proxy", proxy(&who, cohort, survey)),
+        Trouble::Route => ("agent_route", survey.hosts.describe_routes(&who)),
+        Trouble::Stalls => ("agent_stalls", super::hosts::describe_stalls(&who)),
+        Trouble::Identity => survey.hosts.describe_identity(&who),
     };
     warning(reason, title, summary, cohort.since)
 }

@@ -216,27 +216,26 @@ fn render_list(detail: &AgentListDetail) -> String {
         );
     }
     for agent in agents {
-        let cause = if detail.dns_failing.contains(&agent.id) {
-            " (DNS fails)"
-        } else if detail.proxy_failing.contains(&agent.id) {
-            " (proxy fails)"
-        } else if detail.proxied.contains(&agent.id) {
-            " (proxied)"
-        } else {
-            ""
-        };
         let activity = agent.activity.as_ref();
-        let spool = if activity.is_some_and(|activity| activity.spool_in_memory) {
-            " (spool in memory)"
+        let mut notes = detail.notes(&agent.id);
+        if activity.is_some_and(|activity| activity.spool_in_memory) {
+            notes.push("spool in memory");
+        }
+        let has_fault = detail.host_faults.contains_key(&agent.id) && agent.fault.is_none();
+        let mut state = if has_fault {
+            "warning".to_owned()
         } else {
-            ""
+            state(agent)
         };
+        for note in notes {
+            state += &format!(" ({note})");
+        }
         rows.push([
             text(&agent.id),
             text(&agent.region),
             text(&agent.provider),
             text(agent.connected),
-            state(agent) + cause + spool,
+            state,
             optional(activity.map(|activity| activity.spool_records)),
             optional(activity.map(|activity| &activity.version)),
         ]);

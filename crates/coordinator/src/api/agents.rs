@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use api_types::Time;
 use api_types::agents::{Agent, AgentActivity, AgentList, AgentListDetail, AgentState, Upgrades};
+use api_types::internal::HostFault;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
@@ -68,6 +69,12 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         agents: agents.collect(),
         next_cursor,
     };
+    let detail = with_reports(&state, list, now);
+    Ok(listing.respond(&detail, detail.list.next_cursor.as_deref()))
+}
+
+/// Adds what the agents report about their hosts.
+fn with_reports(state: &AppState, list: AgentList, now: Instant) -> AgentListDetail {
     let mut detail = AgentListDetail::from(list);
     let reports = &state.agents.fleet.reports;
     let connected = detail.list.agents.iter().filter(|it| it.connected);
@@ -88,8 +95,19 @@ pub(super) async fn list(State(state): Shared, listing: Listing) -> Result<Respo
         if agent.connected && settings.proxy_fault.is_some() {
             detail.proxy_failing.push(agent.id.clone());
         }
+        let faults = HostFault::ALL
+            .iter()
+            .copied()
+            .filter(|fault| settings.has(*fault));
+        let faults = Vec::from_iter(faults.map(Into::into));
+        if !faults.is_empty()
+            && agent.locked_at.is_none()
+            && state.agents.fleet.is_alive(&agent.id, now)
+        {
+            detail.host_faults.insert(agent.id.clone(), faults);
+        }
     }
-    Ok(listing.respond(&detail, detail.list.next_cursor.as_deref()))
+    detail
 }
 
 /// Returns the agents that have reported, to this process or an earlier one.

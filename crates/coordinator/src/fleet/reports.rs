@@ -4,9 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use api_types::internal::HostFault;
 use dial::Allow;
 use model::Monitor;
 use parking_lot::Mutex;
+
+use super::copies::Processes;
 
 /// The settings of one agent. A field is `None` until the agent has reported it.
 #[derive(Debug, Clone, Default)]
@@ -25,11 +28,20 @@ pub(crate) struct AgentSettings {
     pub(crate) is_proxied: Option<bool>,
     /// Why that proxy is unusable.
     pub(crate) proxy_fault: Option<String>,
+    /// Whether the host has each fault about which there is evidence.
+    pub(crate) host_faults: BTreeMap<HostFault, bool>,
+}
+
+impl AgentSettings {
+    pub(crate) fn has(&self, fault: HostFault) -> bool {
+        self.host_faults.get(&fault) == Some(&true)
+    }
 }
 
 #[derive(Debug, Default)]
 struct Report {
     settings: AgentSettings,
+    processes: Processes,
     /// Whether the agent buffers in memory although it has a state directory.
     has_disk_failed: Option<bool>,
     /// How long the agent takes to resolve a canary's name.
@@ -56,6 +68,35 @@ impl AgentReports {
             if report.settings.allow != allow {
                 (report.settings.allow, report.settings.allow_since) = (allow, Some(now));
             }
+        });
+    }
+
+    /// Records which process has opened a watch stream.
+    pub(crate) fn record_process(&self, agent: &str, boot_id: &str, now: Instant) {
+        let boot_id = model::text::line(boot_id, 64);
+        self.update(agent, |report| {
+            report.processes.handle_connection(boot_id, now)
+        });
+    }
+
+    /// Records the faults of the host that a heartbeat shows.
+    pub(crate) fn record_host(
+        &self,
+        agent: &str,
+        heartbeat: &rpc::internal::v1::Heartbeat,
+        now: Instant,
+    ) {
+        self.update(agent, |report| {
+            let faults = [
+                (HostFault::NoIpv4, heartbeat.lacks_ipv4),
+                (HostFault::NoIpv6, heartbeat.lacks_ipv6),
+                (HostFault::Stalls, Some(heartbeat.is_stalling)),
+                (HostFault::Copied, report.processes.are_copies(now)),
+            ];
+            let known = faults
+                .into_iter()
+                .filter_map(|(fault, has)| Some((fault, has?)));
+            report.settings.host_faults = known.collect();
         });
     }
 
@@ -116,6 +157,15 @@ impl AgentReports {
             .filter(|(_, report)| report.settings.is_proxied.is_some());
         known
             .map(|(agent, report)| (agent.clone(), report.settings.proxy_fault.clone()))
+            .collect()
+    }
+
+    /// Returns [`AgentSettings::host_faults`] of each agent.
+    pub(crate) fn host_faults(&self) -> BTreeMap<String, BTreeMap<HostFault, bool>> {
+        let reports = self.0.lock();
+        reports
+            .iter()
+            .map(|(agent, report)| (agent.clone(), report.settings.host_faults.clone()))
             .collect()
     }
 

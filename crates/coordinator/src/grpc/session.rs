@@ -133,6 +133,7 @@ impl Session {
             .fleet
             .record_activity(agent, Some(heartbeat_report(heartbeat)), received);
         intake.fleet.reports.record_heartbeat(agent, heartbeat);
+        intake.fleet.reports.record_host(agent, heartbeat, received);
         intake.states.apply_heartbeat(agent, heartbeat, received);
         if let Some(control) = intake.control() {
             control.record_paths(agent, &heartbeat.peers, received);

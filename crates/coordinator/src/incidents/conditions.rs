@@ -1,6 +1,6 @@
 //! Finds the problems of the mesh itself.
 
-use alerting::internal::{AgentState, Findings, PeerPath, warning};
+use alerting::internal::{AgentState, Findings, Hosts, PeerPath, warning};
 use api_types::incidents::IncidentKind;
 use incident::{Ms, Signal};
 
@@ -43,6 +43,10 @@ impl Scan {
                 lost: it.measurement.lost,
             });
         self.findings.proxy_faults = fleet.reports.proxy_faults();
+        self.findings.hosts = Hosts {
+            faults: fleet.reports.host_faults(),
+            locked: sources.assignments.members().locked.clone(),
+        };
         self.findings.add_agents(agents.collect(), paths.collect());
         self.findings.add_unserved(status.unserved_since(), now);
         self.findings.add_alarms(sources.notifier.alarms(), now);

@@ -182,8 +182,7 @@ impl Assigner {
         if !changed_agents.is_empty() {
             warn_about_shared_networks(&members);
         }
-        self.assignments
-            .set_unavailable(members.unavailable.clone());
+        self.assignments.set_unavailable(members.unreliable());
         let (mut after, mut result) = (None, Ok(()));
         loop {
             let writing = self.writes.lock().await;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use api_types::Time;
 use api_types::history::{History, HistorySummary};
 use api_types::incidents::IncidentList;
+use api_types::internal::SilentAgents;
 use axum::Extension;
 use model::verdict::Verdict;
 use pages::internal::{OverviewRow, OverviewView, Sort};
@@ -87,9 +88,19 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         rows: &rows,
         incidents: &incidents.incidents,
         agents: visit.state().agents.fleet.connected(),
+        silent_agents: silent_agents(visit.state()),
         done,
         uncovered: uncovered.as_deref(),
     })
+}
+
+fn silent_agents(state: &crate::state::AppState) -> Option<SilentAgents> {
+    let members = state.scheduling.assignments.members();
+    let is_silent = |agent: &String| {
+        !members.locked.contains(agent)
+            && state.monitors.status.fault(agent).0 == Some(model::verdict::Fault::Silent)
+    };
+    SilentAgents::count(members.locations.keys().map(is_silent))
 }
 
 /// Selects from the monitors that the key may read, which are all unless `allowed` lists them.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::Incident;
+use api_types::internal::SilentAgents;
 use askama::Template;
 use model::verdict::Verdict;
 
@@ -59,6 +60,8 @@ pub struct OverviewView<'a> {
     pub incidents: &'a [Incident],
     /// Number of connected agents.
     pub agents: usize,
+    /// The agents that send nothing, if there are any.
+    pub silent_agents: Option<SilentAgents>,
     /// Whether there is an agent, a monitor, a channel, a personal login and a delivered alert.
     /// `None` hides the checklist.
     pub done: Option<[bool; 5]>,

@@ -60,4 +60,5 @@ pub(super) fn record_settings(
     let allow = allow.and_then(|value| value.to_str().ok());
     let now = Instant::now().into_std();
     fleet.reports.record_watch(agent, allow, now);
+    fleet.reports.record_process(agent, &hello.boot_id, now);
 }

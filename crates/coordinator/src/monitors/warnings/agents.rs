@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use api_types::internal::HostFault;
 use dial::{AddressPolicy, Allow, Origin};
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::Fault;
@@ -27,6 +28,8 @@ const MAX_CAUSES: usize = 3;
 /// The endings of host names that exist only in private networks.
 const PRIVATE_SUFFIXES: [&str; 5] = [".internal", ".local", ".home.arpa", ".lan", ".svc"];
 
+const STALLS: &str = "its host keeps stalling; give the host more CPU, or move the agent";
+
 /// What the coordinator knows about one of a monitor's agents.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Watcher {
@@ -34,6 +37,7 @@ pub(crate) struct Watcher {
     /// Whether the agent runs inside the coordinator, and so uses the coordinator's settings.
     pub(crate) is_local: bool,
     pub(crate) is_connected: bool,
+    pub(crate) is_locked: bool,
     pub(crate) fault: Option<Fault>,
     pub(crate) settings: AgentSettings,
     /// Why the agent rejected the monitor.
@@ -96,6 +100,7 @@ impl Watcher {
             name: agent.clone(),
             is_local: members.locations.get(agent).is_some_and(Location::is_local),
             is_connected: fleet.is_connected(agent),
+            is_locked: members.locked.contains(agent),
             fault: status.fault(agent).0,
             settings: fleet.reports.settings(agent),
             rejection: None,
@@ -157,6 +162,12 @@ impl Watcher {
                 )
             });
         }
+        if reason == Reason::ProberInternal
+            && let Some(fixes) = self.host_fixes()
+        {
+            let finding = detail.strip_prefix("prober_internal: ").unwrap_or(detail);
+            return Some(format!("{finding}; {fixes}"));
+        }
         if reason == Reason::ProxyFailed {
             return Some(format!(
                 "{detail}; check the proxy, and `--probe-proxy` of {program}"
@@ -174,10 +185,34 @@ impl Watcher {
         })
     }
 
+    /// Returns the fixes for those faults of the host that make probes inconclusive.
+    fn host_fixes(&self) -> Option<String> {
+        let fixes = [
+            (
+                HostFault::NoIpv4,
+                "give the host IPv4, or leave the agent out with `regions`",
+            ),
+            (
+                HostFault::NoIpv6,
+                "give the host IPv6, or check whether the server has lost its A record",
+            ),
+            (HostFault::Stalls, STALLS),
+        ];
+        let fixes = fixes
+            .into_iter()
+            .filter(|(fault, _)| self.settings.has(*fault));
+        let fixes = Vec::from_iter(fixes.map(|(_, fix)| fix));
+        (!fixes.is_empty()).then(|| fixes.join("; "))
+    }
+
     /// Returns why this agent has no vote on any monitor, with the fix.
     fn absence(&self) -> Option<String> {
         let program = self.program();
         match self.fault {
+            _ if self.is_locked => Some(
+                "locked, because its state directory was copied; stop the copy, and run `parallax agents confirm`".to_owned(),
+            ),
+            Some(Fault::Lag) if self.settings.has(HostFault::Stalls) => Some(STALLS.to_owned()),
             Some(Fault::Quarantined) => {
                 Some("quarantined; restore the vote with `parallax agents confirm`".to_owned())
             }

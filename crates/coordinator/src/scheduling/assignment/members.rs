@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::internal::HostFault;
 use model::{MonitorDefinition, MonitorSpec};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
@@ -41,6 +42,9 @@ impl Selector {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Members {
     pub(crate) locations: BTreeMap<String, Location>,
+    pub(crate) locked: BTreeSet<String>,
+    /// Agents whose host has no route to one of their servers.
+    pub(super) unrouted: BTreeSet<String>,
     /// Agents that are silent, quarantined or locked.
     pub(super) unavailable: BTreeSet<String>,
     /// The monitor fields that each older agent cannot apply. An agent that cannot vote on a monitor
@@ -64,10 +68,22 @@ impl Members {
             if member.quarantined_at_ms.is_some() || member.locked_at_ms.is_some() {
                 members.unavailable.insert(agent.clone());
             }
+            let host = fleet.reports.settings(&agent);
+            if host.has(HostFault::NoIpv4) || host.has(HostFault::NoIpv6) {
+                members.unrouted.insert(agent.clone());
+            }
+            if member.locked_at_ms.is_some() {
+                members.locked.insert(agent.clone());
+            }
             members.locations.insert(agent, member.location);
         }
         failure_domains::fill_unknown(&mut members.domains, members.locations.keys());
         members
+    }
+
+    /// Returns the agents that should get a monitor's unauthenticated check only if it has no others.
+    pub(super) fn unreliable(&self) -> BTreeSet<String> {
+        &self.unavailable | &self.unrouted
     }
 
     /// Returns the agents that a monitor's `regions` and `agent_labels` select.
@@ -153,6 +169,8 @@ mod tests {
             labels: labels(&[]),
         };
         let members = Members {
+            locked: BTreeSet::new(),
+            unrouted: BTreeSet::new(),
             locations: ["eu-1", "eu-2"]
                 .map(|agent| (agent.into(), location(agent)))
                 .into(),

@@ -64,8 +64,7 @@ impl Assigner {
         }
         let members = self.members().await?;
         warn_about_shared_networks(&members);
-        self.assignments
-            .set_unavailable(members.unavailable.clone());
+        self.assignments.set_unavailable(members.unreliable());
         *self.applied.lock() = members;
         Ok(())
     }

@@ -137,7 +137,7 @@ impl Assignments {
         self.lock().members = members;
     }
 
-    /// Sets the agents that are silent or not eligible to vote. A monitor's unauthenticated check
+    /// Sets the agents that are silent, lack a route or may not vote. A monitor's unauthenticated check
     /// moves to another agent's schedule at its next [`Self::set`].
     pub(super) fn set_unavailable(&self, unavailable: BTreeSet<String>) {
         self.lock().unavailable = unavailable;

@@ -1,0 +1,89 @@
+//! The faults of the agents' hosts that neither peers nor canaries show, and their wording.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::internal::HostFault;
+
+use super::text::Who;
+
+/// What is known about the hosts of all agents.
+#[derive(Debug, Clone, Default)]
+pub struct Hosts {
+    /// For each agent, whether it has each fault about which there is evidence.
+    pub faults: BTreeMap<String, BTreeMap<HostFault, bool>>,
+    /// The agents that are locked out because of a copy.
+    pub locked: BTreeSet<String>,
+}
+
+impl Hosts {
+    /// Returns whether an agent has any of `faults`, or `None` without evidence.
+    pub(super) fn has(&self, agent: &str, faults: &[HostFault]) -> Option<bool> {
+        let known = self.faults.get(agent)?;
+        let states = Vec::from_iter(faults.iter().map(|fault| known.get(fault).copied()));
+        if states.contains(&Some(true)) {
+            return Some(true);
+        }
+        states.iter().all(Option::is_some).then_some(false)
+    }
+
+    pub(super) fn describe_routes(&self, who: &Who) -> (String, String) {
+        let lacks = |fault| {
+            who.names
+                .iter()
+                .any(|agent| self.has(agent, &[fault]) == Some(true))
+        };
+        let family = match (lacks(HostFault::NoIpv4), lacks(HostFault::NoIpv6)) {
+            (true, true) => "IPv4 or IPv6",
+            (true, false) => "IPv4",
+            (false, _) => "IPv6",
+        };
+
+        let title = format!(
+            "{} {} no {family} route to a server",
+            who.title,
+            who.pick("has", "have")
+        );
+        let summary = format!(
+            "Some probes of {} cannot leave the host, so they do not count. `parallax status` names the \
+             monitors. Give the host {family}, or leave the agent out of their `regions`",
+            who.list
+        );
+        (title, summary)
+    }
+
+    pub(super) fn describe_identity(&self, who: &Who) -> (&'static str, (String, String)) {
+        let name = match Vec::from_iter(&who.names)[..] {
+            [only] => only,
+            _ => "NAME",
+        };
+        let fix =
+            "Stop the copy, delete its state directory, and enrol it with `parallax agents add`";
+        if who.names.iter().all(|agent| self.locked.contains(*agent)) {
+            let title = format!("{} {} locked", who.title, who.pick("is", "are"));
+            let summary = format!(
+                "The state directory of {} was copied or restored, so the coordinator rejects every host \
+                 that has it. {fix}. Then run `parallax agents confirm {name}`",
+                who.list
+            );
+            return ("agent_locked", (title, summary));
+        }
+
+        let title = format!("{} {} on several hosts", who.title, who.pick("runs", "run"));
+        let summary = format!(
+            "Several hosts use the identity of {}, as after cloning a machine. All are locked at the \
+             next certificate renewal. {fix}",
+            who.list
+        );
+        ("agent_copied", (title, summary))
+    }
+}
+
+pub(super) fn describe_stalls(who: &Who) -> (String, String) {
+    let title = format!("{} {} stalling", who.title, who.pick("keeps", "keep"));
+    let summary = format!(
+        "The process of {} has repeatedly not run for a second or more. That time does not count as \
+         latency, but probes can be late or lost. Give the host more CPU or memory, or move the agent",
+        who.list
+    );
+    (title, summary)
+}
