@@ -2,6 +2,7 @@
 //! fix for each problem. Its only network traffic is DNS lookups, connections to the given hosts
 //! and requests to the coordinator's API.
 
+mod agents;
 mod bundle;
 mod coordinator;
 mod host;
@@ -47,6 +48,9 @@ pub(crate) struct DoctorArgs {
     /// space
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
+    /// Fail unless every enrolled agent works
+    #[arg(long)]
+    require_agents: bool,
     /// Also write a file for a bug report, with versions, settings and the health of agents and channels
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "parallax-bundle.txt")]
     bundle: Option<PathBuf>,
@@ -86,6 +90,8 @@ model::closed_words! {
         Disk = "disk",
         /// The CLI's version is compatible with the coordinator's.
         Version = "version",
+        /// The coordinator's agents work.
+        Agents = "agents",
     }
 }
 
@@ -111,6 +117,9 @@ struct CheckResult {
     /// Suggested fix. Empty if the check passed.
     #[serde(rename = "cure", skip_serializing_if = "String::is_empty")]
     hint: String,
+    /// Whether a `skipped` check found a problem that does not affect the exit status.
+    #[serde(rename = "warning", skip_serializing_if = "std::ops::Not::not")]
+    is_warning: bool,
 }
 
 impl CheckResult {
@@ -120,6 +129,7 @@ impl CheckResult {
             result: Status::Pass,
             detail: detail.into(),
             hint: String::new(),
+            is_warning: false,
         }
     }
 
@@ -129,6 +139,7 @@ impl CheckResult {
             result: Status::Fail,
             detail: detail.into(),
             hint: hint.into(),
+            is_warning: false,
         }
     }
 
@@ -136,6 +147,13 @@ impl CheckResult {
         Self {
             result: Status::Skipped,
             ..Self::fail(check, detail, hint)
+        }
+    }
+
+    fn warning(check: Check, detail: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self {
+            is_warning: true,
+            ..Self::skipped(check, detail, hint)
         }
     }
 }
@@ -175,6 +193,7 @@ pub(crate) async fn doctor(args: DoctorArgs) -> std::io::Result<u8> {
     checks.push(coordinator::key(authenticated.as_ref()).await);
     checks.push(host::disk(args.state_dir.as_deref()));
     checks.push(coordinator::version(&health));
+    checks.push(agents::check(authenticated.as_ref(), args.require_agents).await);
 
     let mut is_written = true;
     if let Some(path) = &args.bundle {
@@ -209,6 +228,7 @@ fn text(checks: &[CheckResult], canvas: Canvas) -> String {
         let (mark, tone) = match line.result {
             Status::Pass => (canvas.pick("\u{2714}", "ok"), Tone::Good),
             Status::Fail => (canvas.pick("\u{2718}", "X "), Tone::Bad),
+            Status::Skipped if line.is_warning => (canvas.pick("!", "! "), Tone::Warn),
             Status::Skipped => (canvas.pick("-", "- "), Tone::Dim),
         };
         let head = canvas.paint(tone, &format!("{mark} {:<10}", line.check));
