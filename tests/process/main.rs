@@ -21,6 +21,7 @@ mod figures;
 mod fragile_servers;
 mod gates;
 mod gitops;
+mod host_faults;
 mod ignored_warnings;
 mod import;
 mod incident_reading;
