@@ -148,7 +148,7 @@ async fn login_of_a_new_monitor_survives_rotations_and_an_edit() {
             .await;
         history.json()["total"]["uptime"].clone()
     };
-    let uptime = support::wait::value(120, "a history", uptime, serde_json::Value::is_number).await;
+    let uptime = support::wait::value(120, "a history", uptime, Value::is_number).await;
     assert_eq!(uptime, 1.0);
 
     let hint = format!("`parallax auth login {} --monitor board`", lab.url("mcp"));
