@@ -40,6 +40,8 @@ async fn frozen_probe(step_timeout: &str) -> Value {
 
     let (mut near, _) = front.accept().await.unwrap();
     near.readable().await.unwrap();
+    // The agent is then waiting for the answer.
+    tokio::time::sleep(Duration::from_millis(300)).await;
     kill_process(pid, Signal::STOP).unwrap();
     let mut far = TcpStream::connect(server.address()).await.unwrap();
     tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
@@ -55,7 +57,7 @@ async fn a_frozen_agent_adds_no_latency() {
     let record = frozen_probe("20s").await;
     assert_eq!(record["outcome"]["kind"], "ok", "{record:#}");
     assert!(
-        record["total_ms"].as_f64().unwrap() < FREEZE.as_secs_f64() * 1000.0,
+        record["total_ms"].as_f64().unwrap() < FREEZE.as_secs_f64() * 750.0,
         "{record:#}"
     );
 }
