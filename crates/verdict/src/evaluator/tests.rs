@@ -264,12 +264,10 @@ impl World {
                 let step_timeout = self.evaluator.policy.timeout.min(10 * SECOND);
                 (failed(Step::Initialize, Reason::TcpTimeout), step_timeout)
             }
-            Behavior::Unrouted => (
-                Outcome::Inconclusive {
-                    reason: Reason::ProberInternal,
-                },
-                1,
-            ),
+            Behavior::Unrouted => {
+                let reason = Reason::ProberInternal;
+                (Outcome::Inconclusive { reason }, 1)
+            }
             Behavior::Denied => (failed(Step::Initialize, Reason::AuthTokenRejected), 50),
             Behavior::Limited => (failed(Step::Initialize, Reason::RateLimited), 50),
             Behavior::Unavailable => (failed(Step::Initialize, Reason::Upstream5xx), 50),
@@ -295,18 +293,22 @@ impl World {
         let arrives = self.now + took + 50;
         self.events.push((arrives, index, Event::Outcome(seen)));
         if is_failure {
-            let attests = arrives
-                + if behavior == Behavior::Offline {
-                    2500
-                } else {
-                    200
-                };
-            let (now, seq) = (self.now, self.seq);
-            self.now = arrives;
-            let test = self.test(index);
-            self.now = now;
-            self.events.push((attests, index, Event::Test(seq, test)));
+            let delay = if behavior == Behavior::Offline {
+                2500
+            } else {
+                200
+            };
+            self.attest(index, arrives, delay);
         }
+    }
+
+    /// Sends the self-test for the latest failure, `delay` after that arrives.
+    fn attest(&mut self, index: usize, arrives: Ms, delay: Ms) {
+        let now = std::mem::replace(&mut self.now, arrives);
+        let test = self.test(index);
+        self.now = now;
+        self.events
+            .push((arrives + delay, index, Event::Test(self.seq, test)));
     }
 
     fn handle(&mut self, index: usize, events: Event) {
