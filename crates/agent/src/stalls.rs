@@ -17,7 +17,7 @@ const WINDOW: Duration = Duration::from_secs(600);
 /// The stalls of the last [`WINDOW`], which has room for 2,000.
 #[derive(Debug, Default)]
 pub(crate) struct Stalls {
-    /// When the process should next run at the latest.
+    /// When the process should next run at the latest. `None` until the event loop first waits.
     due: Option<Instant>,
     recent: VecDeque<Range<Instant>>,
     are_frequent: bool,
@@ -42,7 +42,7 @@ impl Stalls {
     }
 
     fn handle_running(&mut self, now: Instant) {
-        let due = self.due.replace(now);
+        let due = self.due.as_mut().map(|due| std::mem::replace(due, now));
         if let Some(due) = due.filter(|due| *due + MIN_STALL <= now) {
             self.recent.push_back(due..now);
         }
