@@ -24,7 +24,7 @@ const MONITORS: [&str; 5] = [
 #[derive(Default)]
 struct Faults {
     have_begun: AtomicBool,
-    short_requests: AtomicUsize,
+    short_handshakes: AtomicUsize,
 }
 
 async fn respond(
@@ -35,7 +35,11 @@ async fn respond(
 ) -> Response {
     let fails = faults.have_begun.load(Ordering::Relaxed)
         && match name.as_str() {
-            "too-short" => faults.short_requests.fetch_add(1, Ordering::Relaxed) == 0,
+            // A probe survives the failure of some later requests, such as `ping`.
+            "too-short" => {
+                message["method"] == "initialize"
+                    && faults.short_handshakes.fetch_add(1, Ordering::Relaxed) == 0
+            }
             "too-few-regions" => headers["user-agent"]
                 .to_str()
                 .unwrap()
