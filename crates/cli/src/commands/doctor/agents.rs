@@ -1,5 +1,6 @@
 //! Checks whether the coordinator's agents work.
 
+use api_types::Lenient;
 use api_types::agents::{Agent, AgentListDetail};
 use api_types::internal::SilentAgents;
 use model::verdict::Fault;
@@ -84,7 +85,7 @@ fn problems(agents: &[&Agent], detail: &AgentListDetail) -> Vec<String> {
         if agent.locked_at.is_some() {
             problems.push(format!("{name} is locked"));
         } else if let Some(fault) = &agent.fault {
-            problems.push(format!("{name} has the fault {fault}"));
+            problems.push(format!("{name} {}", describe(fault)));
         } else if !agent.connected {
             problems.push(format!("{name} is disconnected"));
         } else if detail.host_faults.contains_key(name)
@@ -95,4 +96,16 @@ fn problems(agents: &[&Agent], detail: &AgentListDetail) -> Vec<String> {
         }
     }
     problems
+}
+
+fn describe(fault: &Lenient<Fault>) -> String {
+    let words = match fault.known() {
+        Some(Fault::Silent) => "is silent",
+        Some(Fault::SelfTest) => "cannot reach its canaries",
+        Some(Fault::Lag) => "is overloaded",
+        Some(Fault::Minority) => "disagrees with the other agents",
+        Some(Fault::Quarantined) => "is quarantined",
+        None => return format!("has the fault {fault}"),
+    };
+    words.to_owned()
 }
