@@ -1,5 +1,5 @@
-//! Scores verdicts against the ground-truth labels. The rules match those of the scorer that comes
-//! with the recorded scenarios, so the results are comparable.
+//! Scores verdicts against the ground-truth labels. Apart from [`affects_most`], the rules match those
+//! of the scorer that comes with the recorded scenarios, so the results are comparable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
@@ -77,6 +77,11 @@ pub(crate) struct Score {
 /// A verdict with its start and end time.
 pub(crate) type Span = (&'static str, Ms, Ms);
 
+/// Returns whether the target's own edges fail for at least 70% of the agents, which Parallax promises to page for.
+fn affects_most(meta: &Meta, label: &Label) -> bool {
+    label.class == "partial" && label.agents.len() * 10 >= meta.agents.len() * 7
+}
+
 impl Score {
     /// Scores one scenario and adds it to the totals.
     pub(crate) fn add(&mut self, meta: &Meta, labels: &[Label], changes: &[Change]) {
@@ -118,7 +123,10 @@ impl Score {
             self.true_pages += 1;
         } else if is("flap") {
             self.flap_pages += 1;
-        } else if is("brownout") || hit.iter().any(is_slow) {
+        } else if is("brownout")
+            || hit.iter().any(is_slow)
+            || hit.iter().any(|label| affects_most(meta, label))
+        {
             // Such a page counts as neither true nor false.
         } else if is("blip") {
             self.blip_pages += 1;
@@ -197,7 +205,8 @@ impl Score {
             if !is_scorable && !others.is_empty() {
                 return;
             }
-            row.is_good = label.accept.iter().any(|accepted| accepted == worst);
+            row.is_good = label.accept.iter().any(|accepted| accepted == worst)
+                || worst == "outage" && affects_most(meta, label);
             if label.class == "agent_fault" && worst == "unknown" {
                 let faulty = all.iter().filter(|other| {
                     other.class == "agent_fault" && other.from < to && other.to + grace > from

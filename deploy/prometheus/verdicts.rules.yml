@@ -155,7 +155,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.monitor }} is unreachable from {{ or $labels.place `some regions or providers` }}"
-          description: "The server works for other agents, so the problem is probably on the network path. Run `parallax status {{ $labels.monitor }}` to see which regions or providers are affected."
+          description: "The server works for other agents. Run `parallax status {{ $labels.monitor }}` to see the error, and which regions or providers are affected."
           runbook_url: https://runbooks.example.com/ParallaxRegional.md
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{ $labels.monitor }}
 

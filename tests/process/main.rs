@@ -39,6 +39,7 @@ mod postgres;
 mod probe_proxy;
 mod promql;
 mod recovery;
+mod regions;
 mod reports;
 mod reverse_proxy;
 mod rollups;

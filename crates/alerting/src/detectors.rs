@@ -15,7 +15,7 @@ use incident::{Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 
 use crate::facts::Facts;
-pub use contract::{ToolChange, ToolList};
+pub use contract::{Behind, ToolChange, ToolList};
 pub use expiry::{Expiries, ExpiryCheck};
 pub use network::NetworkState;
 pub use results::{ResultHistory, ResultState};

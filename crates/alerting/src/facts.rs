@@ -4,9 +4,10 @@ use std::ops::{Range, RangeInclusive};
 
 use api_types::incidents::{IncidentDeploy, IncidentWitness, WitnessState};
 use api_types::member_facts::MonitorEdit;
+use api_types::rollout::Rollout;
 use assessment::internal::Access;
 use incident::internal::{Known, edit_window};
-use incident::{MonitorInfo, Ms, Signal};
+use incident::{MonitorInfo, Ms, Record, Signal};
 use model::MonitorOptions;
 use model::verdict::Verdict;
 use verdict::Transition;
@@ -79,6 +80,14 @@ pub trait Facts<E> {
     /// Returns whether a probe that started within a period has succeeded.
     async fn has_succeeded(&self, _name: &str, _period: Range<Ms>) -> bool {
         false
+    }
+    /// Returns the regions that get different versions of a monitor's server.
+    async fn rollout(&self, _name: &str) -> Option<Rollout> {
+        None
+    }
+    /// Returns the stored incident that has reported a monitor's latest outage.
+    async fn latest_outage(&self, _name: &str) -> Result<Option<Record>, E> {
+        Ok(None)
     }
     /// Describes what keeps a monitor's agents from supplying evidence, with the fix.
     async fn obstacles(&self, name: &str) -> Result<Option<String>, E>;

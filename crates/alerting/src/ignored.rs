@@ -59,10 +59,10 @@ impl Tracker {
     /// Closes the warnings about approved changes, before their detector reports a recovery.
     pub(crate) fn close_approved(&mut self, inputs: &Inputs, now: Ms) {
         for (name, list) in &inputs.contracts {
-            if let ToolList::Approved(actor, approved_at) = list {
+            if let Some((actor, approved_at)) = list.approval() {
                 let subject = Topic::Monitor(name, Concern::Contract).subject();
                 self.engine
-                    .close_approved(&subject, actor, *approved_at, now);
+                    .close_approved(&subject, actor, approved_at, now);
             }
         }
     }

@@ -1,20 +1,22 @@
 //! Turns verdict transitions into observations for the incident engine.
 
-use api_types::Time;
-use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentWitness, WitnessState};
+mod evidence;
+
+use api_types::incidents::{IncidentKind, WitnessState};
 use assessment::internal::{
     Access, Answer, Assessment, Cause, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
     is_refusal, needs_history, shows_success,
 };
 use incident::internal::{Update, edit_sentence, member_facts, observations};
-use incident::{MonitorInfo, Ms, Signal, VerdictChange};
+use incident::{Ms, Signal};
 use verdict::Transition;
-use verdict::internal::{is_past_outage, is_path_finding};
+use verdict::internal::{is_past_outage, is_path_finding, late_successes};
 
 use crate::detectors::network::path_warning;
 use crate::facts::{Facts, suspected_edit, witness};
 use crate::findings::Logins;
 use crate::tracker::Tracker;
+use evidence::change;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
 const MAX_REVIEWS: usize = 64;
@@ -38,6 +40,7 @@ impl Tracker {
             return Ok(());
         }
         self.applied_ahead.remove(name);
+        self.apply_late_successes(facts, name, transition).await?;
         self.apply(facts, name, transition).await?;
         if is_past_outage(transition)
             && let Some(monitor) = facts.monitor_info(name).await?
@@ -46,6 +49,28 @@ impl Tracker {
             let now = facts.now().max(transition.at);
             self.engine
                 .record_past_outage(change, transition.since, now);
+        }
+        Ok(())
+    }
+
+    /// Corrects the incident of an outage that a transition has disproved, even if it is long resolved.
+    async fn apply_late_successes<E>(
+        &mut self,
+        facts: &impl Facts<E>,
+        name: &str,
+        transition: &Transition,
+    ) -> Result<(), E> {
+        let agents = late_successes(&transition.evidence);
+        let served = Vec::from_iter(agents.map(|agent| witness(facts, agent, WitnessState::Ok)));
+        let now = facts.now().max(transition.at);
+
+        if !served.is_empty()
+            && !self.engine.correct_outage(name, &served, now)
+            && let Some(record) = facts.latest_outage(name).await?
+            && self.engine.record(record.header.id).is_none()
+        {
+            self.engine.restore(record);
+            self.engine.correct_outage(name, &served, now);
         }
         Ok(())
     }
@@ -244,6 +269,9 @@ impl Tracker {
         access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
         let mut assessment = Assessment::of(transition).with_access(&access);
         (assessment.issuer, assessment.working_era) = (diagnosis.issuer, diagnosis.era);
+        if assessment.cause == Cause::MixedRollout {
+            assessment.rollout = facts.rollout(name).await;
+        }
 
         let mut change = change(facts, name, diagnosis.monitor, transition);
         // Missing agents can return without a transition, so the incident's lasting text leaves them out.
@@ -319,54 +347,5 @@ fn with_cause(why: &str, cause: &str, assessment: &Assessment) -> String {
             format!("{first}. {cause}. {figures}")
         }
         Some(_) | None => format!("{why}. {cause}"),
-    }
-}
-
-fn change<E>(
-    facts: &impl Facts<E>,
-    name: &str,
-    monitor: MonitorInfo,
-    transition: &Transition,
-) -> VerdictChange {
-    VerdictChange {
-        evidence: evidence(facts, name, transition),
-        monitor,
-        at: transition.at,
-        since: first_failure(transition),
-        verdict: transition.verdict,
-        scope: transition.scope.clone(),
-        reason: transition.reason.clone(),
-        page: transition.page,
-        is_hosting_failing: transition.evidence.group.is_some(),
-    }
-}
-
-fn evidence<E>(facts: &impl Facts<E>, monitor: &str, transition: &Transition) -> IncidentEvidence {
-    let evidence = &transition.evidence;
-    let failing = evidence.failing.iter().map(|vote| IncidentWitness {
-        agent: vote.agent.clone(),
-        region: vote.region.clone(),
-        provider: vote.provider.clone(),
-        state: WitnessState::Failing.into(),
-        step: vote.step.map(Into::into),
-        reason: vote.reason.map(Into::into),
-    });
-    let ok = evidence.ok.iter().map(|agent| (agent, WitnessState::Ok));
-    let abstaining = evidence.abstaining.iter();
-    let abstaining = abstaining.map(|entry| (&entry.agent, WitnessState::Abstaining));
-    let others = ok
-        .chain(abstaining)
-        .map(|(agent, state)| witness(facts, agent, state));
-    let mut witnesses: Vec<_> = failing.chain(others).collect();
-    witnesses.sort_by(|a, b| (&a.region, &a.provider).cmp(&(&b.region, &b.provider)));
-    IncidentEvidence {
-        monitor: monitor.to_owned(),
-        at: Time::from_unix_ms(transition.at),
-        verdict: transition.verdict.into(),
-        why: transition.why.clone(),
-        independent: evidence.independent,
-        independent_failing: evidence.independent_failing,
-        independent_ok: evidence.independent_ok,
-        witnesses,
     }
 }

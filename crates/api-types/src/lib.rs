@@ -26,6 +26,7 @@ pub mod audit;
 pub mod authority;
 mod closure;
 pub mod contract;
+mod course;
 pub mod credential;
 mod csv;
 mod delay;
@@ -64,6 +65,7 @@ mod problem;
 pub mod recipients;
 pub mod resources;
 mod reviews;
+pub mod rollout;
 pub mod routes;
 mod server_version;
 pub mod sessions;
@@ -90,6 +92,7 @@ pub mod internal {
         ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
         is_ended_by_edit,
     };
+    pub use crate::course::course;
     pub use crate::csv::csv_text;
     pub use crate::delay::{Delay, added_delay, main_delay};
     pub use crate::dependents::Dependents;

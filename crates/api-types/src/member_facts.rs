@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Time;
 use crate::incidents::Incident;
+use crate::rollout::Rollout;
 
 /// The facts about each member, by the name of its monitor.
 pub type FactsByMonitor = BTreeMap<String, MemberFacts>;
@@ -48,6 +49,42 @@ pub struct MemberFacts {
     /// The URL for `parallax auth login`, if the monitor's login has ended. Absent if it may contain a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,
+    /// The regions that a release has missed, if that is the problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Rollout>,
+    /// Present if the problem has ended and returned during the incident. The member's `since` is its latest start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub episodes: Option<Episodes>,
+    /// The start of the lesser problem from which this one grew.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lesser_since: Option<Time>,
+    /// The agents whose late results show that what paged as an outage was a fault of only some places.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reached_by: Vec<String>,
+}
+
+/// The separate periods in which a monitor had its problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Episodes {
+    /// Their number, with the latest.
+    pub count: u32,
+    /// The start of the first.
+    pub since: Time,
+    /// The total duration of those that have ended.
+    pub total_seconds: u64,
+}
+
+impl Episodes {
+    /// Creates a summary.
+    #[must_use]
+    pub const fn new(count: u32, since: Time, total_seconds: u64) -> Self {
+        Self {
+            count,
+            since,
+            total_seconds,
+        }
+    }
 }
 
 /// How many witnesses or probes fail.

@@ -10,8 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 
 use crate::Lenient;
+use crate::contract::ToolListRegions;
 use crate::network_findings::{AddressStatus, NetworkFinding};
 use crate::phases::RegionPhases;
+use crate::rollout::Rollout;
 use crate::status::Status;
 use crate::tool_latency::ToolLatency;
 
@@ -36,6 +38,9 @@ pub struct StatusDetail {
     /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
+    /// The regions that a release has missed, whatever the verdict is. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Rollout>,
     /// The agents' latest probes that failed, by agent. Absent if there are none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_probes: BTreeMap<String, Lenient<FailedProbe>>,
@@ -93,6 +98,14 @@ pub struct FailedProbe {
 }
 
 impl StatusDetail {
+    /// Returns whether a tool list is that of a region that a release has missed.
+    #[must_use]
+    pub fn is_behind(&self, list: &ToolListRegions) -> bool {
+        self.rollout
+            .as_ref()
+            .is_some_and(|rollout| rollout.is_earlier(list))
+    }
+
     /// Returns the phases of a region.
     #[must_use]
     pub fn phases_of(&self, region: &str) -> RegionPhases {

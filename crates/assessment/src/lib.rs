@@ -8,6 +8,7 @@ mod grade;
 mod impact;
 mod place;
 mod release;
+mod rollout;
 mod state;
 mod stored;
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub mod internal {
         uplink_scope,
     };
     pub use crate::release::{Downtime, excluded_agents};
+    pub use crate::rollout::{ahead_sentence, behind_headline, rollout_of};
     pub use crate::state::{
         Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom, is_path,
     };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use api_types::rollout::Rollout;
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
 use verdict::internal::{
@@ -55,6 +56,8 @@ pub struct Assessment {
     pub issuer: Option<String>,
     /// The era that still works, if the other fails.
     pub working_era: Option<Era>,
+    /// The regions that a stuck rollout has missed, if it differs by region.
+    pub rollout: Option<Rollout>,
     /// How many probes fail, if only some do.
     pub share: Option<Share>,
     /// Why the evidence is weak, if it is.
@@ -190,6 +193,13 @@ impl Assessment {
         it.place.addresses = AddressSplit::of(evidence);
         if let Some(split) = &it.place.addresses {
             it.place.edges = split.failing.iter().map(ToString::to_string).collect();
+        } else if *verdict == Verdict::Outage {
+            // The scope of an outage is the part of the server, so its edges are among the explanations.
+            let named = evidence
+                .explanations
+                .iter()
+                .flat_map(|entry| edges(Some(entry)));
+            it.place.edges = named.map(str::to_owned).collect();
         }
         it.share = recorded_share(evidence);
         it.weakness = Weakness::of(transition);
@@ -276,6 +286,7 @@ impl Assessment {
             is_urgent: false,
             issuer: None,
             working_era: None,
+            rollout: None,
             share: None,
             weakness: None,
             token_grace: None,

@@ -93,6 +93,7 @@ impl Assessment {
             .share
             .map(|it| FailingCount::new(it.failures, it.probes));
         facts.weak_evidence = self.weakness.as_ref().map(|it| it.reason.clone());
+        facts.rollout.clone_from(&self.rollout);
         facts
     }
 

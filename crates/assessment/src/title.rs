@@ -6,6 +6,7 @@ use verdict::internal::{Finding, Harm, Symptom};
 
 use crate::access::Lockout;
 use crate::impact::Impact;
+use crate::rollout::behind_headline;
 use crate::state::{Assessment, Cause, Part};
 
 /// The headline of [`Cause::Unaccepted`]. Releases without an access history stored that state only so.
@@ -60,7 +61,10 @@ impl Assessment {
                 Some(Era::Legacy) => "is failing modern clients, such as the Python SDK".into(),
                 None => "is failing the clients of one protocol era".into(),
             },
-            Cause::MixedRollout => "has a rollout that is stuck between versions".into(),
+            Cause::MixedRollout => match &self.rollout {
+                Some(rollout) => behind_headline(rollout),
+                None => "has a rollout that is stuck between versions".into(),
+            },
             Cause::Refusal | Cause::CredentialRejected => format!("is denying access, {BLIND}"),
             Cause::RenewalLimited => {
                 format!("has a token endpoint that rate-limits renewals (HTTP 429), {BLIND}")

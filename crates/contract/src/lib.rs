@@ -40,8 +40,8 @@ pub mod internal {
         with_requirements,
     };
     pub use crate::tracker::{
-        SAMPLE_INTERVAL_MS, breaking_since, earlier_breaking_list, is_sampled, restart_breaking,
-        sample_of, set_sampled,
+        SAMPLE_INTERVAL_MS, behind_since, breaking_since, earlier_breaking_list, is_behind,
+        is_sampled, restart_breaking, sample_of, set_sampled,
     };
 }
 

@@ -4,6 +4,7 @@
 //! computes the diffs: [`Standing::poll_unjudged`] returns the next pair to compare. The serialized
 //! [`Standing`] is a stored format, so the names of its serialized fields must not change.
 
+mod earlier;
 mod pin;
 mod samples;
 mod versions;
@@ -14,6 +15,7 @@ use model::contract::{ChangeClass, PinnedBy};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::MAX_SIGHTINGS;
+pub use earlier::{behind_since, is_behind};
 pub use pin::{NotPinned, Pinned};
 pub use samples::{SAMPLE_INTERVAL_MS, is_sampled, sample_of, set_sampled};
 pub use versions::Known;

@@ -3,6 +3,7 @@
 pub(crate) mod actions;
 mod attention;
 mod changes;
+mod corrections;
 mod current;
 mod endings;
 pub(crate) mod facts;

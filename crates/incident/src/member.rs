@@ -1,5 +1,6 @@
 //! The life of one subject in an incident: when its failure is news, and when it is over.
 
+mod history;
 mod onset;
 
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use crate::engine::facts::StoredFacts;
 use crate::engine::responses::Response;
 use crate::local_fault::LocalFault;
 use crate::{Details, FLAP_HOLD, FLAP_WINDOW, MonitorInfo, Ms, SETTLE_DELAY};
+use history::History;
 pub(crate) use onset::Onset;
 
 /// The scope of a problem that affects the whole subject. It includes every other scope.
@@ -64,6 +66,8 @@ pub struct Member {
     pub(crate) response: Option<Response>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) local_fault: Option<LocalFault>,
+    #[serde(default, skip_serializing_if = "History::is_empty")]
+    pub(crate) history: History,
 }
 
 impl Member {
@@ -92,6 +96,7 @@ impl Member {
             joining: None,
             response: None,
             local_fault: None,
+            history: History::default(),
         }
     }
 
@@ -150,6 +155,7 @@ impl Member {
             .chain(self.improved.iter_mut().map(|(at, _)| at))
             .chain(relapse)
             .chain(self.local_fault.iter_mut().map(|fault| &mut fault.since))
+            .chain(self.history.times())
     }
 
     /// Keeps the member failing at its severity, and cancels any improvement that has not settled.

@@ -132,14 +132,19 @@ impl<'a> Perspective<'a> {
         header
     }
 
-    /// Returns the start to show. An alert is about the latest failure, but a shared incident that has
-    /// ended has lasted since the first.
+    /// Returns the start to show. An alert is about the latest failure, but an incident that has ended
+    /// has lasted since the first.
     pub(crate) fn since(&self, header: &Header) -> Ms {
         let members = self
             .members
             .iter()
             .filter(|member| member.state != MemberState::Moved);
         let is_ended = header.resolved_at.is_some();
+
+        let returned = members
+            .clone()
+            .filter(|member| is_ended && member.severity >= header.severity);
+        let first_episodes = returned.filter_map(|member| member.history.first_episode());
 
         let since = if header.storm.is_some() && is_ended {
             members
@@ -157,6 +162,6 @@ impl<'a> Perspective<'a> {
         } else {
             None
         };
-        since.unwrap_or(header.since)
+        first_episodes.fold(since.unwrap_or(header.since), Ms::min)
     }
 }

@@ -40,7 +40,8 @@ impl Record {
 
         let visible = self.named_members().filter(|(name, _)| is_visible(name));
         detail.facts.extend(visible.filter_map(|(name, member)| {
-            Some((name.to_owned(), self.description(member).1?.clone()))
+            let facts = self.description(member).1?.clone();
+            Some((name.to_owned(), member.with_history(facts)))
         }));
         detail
     }
@@ -204,11 +205,10 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
     let servers: BTreeSet<_> = servers.map(|info| &info.server).collect();
     let mut monitors: Vec<&str> = same.map(|(name, ..)| *name).collect();
     monitors.sort_unstable();
-    let predicate = match headline.split_once(' ') {
-        Some(("is", rest)) if monitors.len() > 1 => format!("are {rest}"),
-        Some(("has", rest)) if monitors.len() > 1 => format!("have {rest}"),
-        Some(("fails", rest)) if monitors.len() > 1 => format!("fail {rest}"),
-        Some(_) | None => headline.clone(),
+    let predicate = if monitors.len() > 1 {
+        plural(headline)
+    } else {
+        headline.clone()
     };
     let subject = names(&monitors, "monitors");
     let mut title = if is_login {
@@ -240,6 +240,21 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
         1 => title + ", and 1 more monitor is affected",
         more => format!("{title}, and {more} more monitors are affected"),
     }
+}
+
+/// Returns a headline for several monitors.
+fn plural(headline: &str) -> String {
+    let verbs = [
+        ("is ", "are "),
+        ("has ", "have "),
+        ("fails ", "fail "),
+        ("still runs ", "still run "),
+        ("still serves ", "still serve "),
+    ];
+    let converted = verbs.into_iter().find_map(|(singular, plural)| {
+        Some(format!("{plural}{}", headline.strip_prefix(singular)?))
+    });
+    converted.unwrap_or_else(|| headline.to_owned())
 }
 
 fn member(header: &Header, described: &Described<'_>) -> Option<IncidentMember> {

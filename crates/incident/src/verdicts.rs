@@ -269,6 +269,8 @@ pub fn member_facts(
         format!("The coordinator's requests to it fail, so users probably cannot sign in{error}")
     } else if it.cause == Cause::LoginEnded {
         issuer_error.unwrap_or_default().to_owned()
+    } else if let Some(rollout) = &it.rollout {
+        assessment::internal::ahead_sentence(rollout)
     } else if let Some(share) = change.share(it) {
         join(&share, remark)
     } else if change.counted_error().is_some() {

@@ -99,7 +99,8 @@ impl<'a> std::ops::Deref for IncidentView<'a> {
 
 impl IncidentView<'_> {
     fn changed_contract(&self) -> Option<&Contract> {
-        self.contract.filter(|contract| contract.drift.is_some())
+        self.contract
+            .filter(|contract| contract.drift.is_some() && !self.is_about_rollout())
     }
 
     fn needs_login(&self, member: &IncidentMember) -> bool {

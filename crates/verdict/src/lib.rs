@@ -25,6 +25,7 @@ mod finding;
 mod labels;
 pub mod mesh;
 mod pause;
+mod rollout;
 pub mod rule;
 mod stages;
 pub mod transition;
@@ -55,7 +56,7 @@ pub mod internal {
     pub use crate::evaluator::changes::{handle_probe_edit, ignore_slowness};
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::findings::{
-        finding_list, network_findings, stop_address_checks, usual_round_trips,
+        finding_list, network_findings, rollout, stop_address_checks, usual_round_trips,
     };
     pub use crate::evaluator::overdue::{overdue_evidence, unserved_since};
     pub use crate::evaluator::probe_result::{ProbeResult, handle_result, handle_slow_probe};
@@ -66,14 +67,16 @@ pub mod internal {
     };
     pub use crate::mesh::silence::restore_agent;
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
-    pub use crate::stages::evidence::Timing;
+    pub use crate::rollout::Rollout;
+    pub use crate::stages::evidence::{MAX_ROLLOUT_DURATION, Timing};
+    pub use crate::stages::rules::disproof::late_successes;
     pub use crate::stages::rules::episode::follows_edit;
-    pub use crate::stages::transitions::late::is_past_outage;
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;
     pub use crate::transition::address_split::AddressSplit;
     pub use crate::transition::explanation::Weakness;
+    pub use crate::transition::lateness::is_past_outage;
     pub use crate::transition::share::{recorded_share, without_share};
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place};
 }

@@ -10,6 +10,7 @@ use crate::{Ms, Witness};
 
 pub(crate) mod address_split;
 pub(crate) mod explanation;
+pub(crate) mod lateness;
 pub(crate) mod share;
 
 pub use explanation::{sentence, sentence_with_share};
@@ -84,7 +85,8 @@ pub struct Evidence {
     pub span_ms: Ms,
     /// Faults outside the target that would explain the failures, such as `region:eu`. For rules 5c
     /// and 5d, and for latency, a description of what was measured follows. `monitor:edited` means that
-    /// the failures ended with an edit of the monitor.
+    /// the failures ended with an edit of the monitor. `reached_by:AGENT` means that late results of that
+    /// agent have disproved the latest outage.
     pub explanations: Vec<String>,
     /// How long a vote is valid, in milliseconds.
     pub ttl_ms: Ms,
@@ -150,7 +152,7 @@ pub struct Abstains {
     /// Name of the agent.
     pub agent: String,
     /// The reason: an agent fault (`silent`, `self_test`, `lag` or `quarantined`), `no_result` (it
-    /// has not reported yet), `stale` (its last result has expired) or `agent_fault` (its last
+    /// has not reported yet), `stale` (its last result has expired, or is a success from before the fault) or `agent_fault` (its last
     /// result was inconclusive or not confirmed by a self-test). It is `singled_out` if the target
     /// keeps refusing or failing this agent while it serves others.
     pub why: String,

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use api_types::internal::version_change;
-use assessment::internal::Concern;
+use api_types::member_facts::MemberFacts;
+use api_types::rollout::Rollout;
+use assessment::internal::{Concern, ahead_sentence, behind_headline, names};
 use incident::internal::{Engine, Topic};
 use incident::{Condition, Group, MINUTE, Ms, Signal};
 use model::contract::{ChangeClass, Drift};
 use model::internal::{changed_tools, changes, class_name};
 use model::report::ServerInfo;
+use verdict::internal::{Cause as VerdictCause, MAX_ROLLOUT_DURATION};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
@@ -16,6 +19,10 @@ use crate::findings::warning;
 
 /// How long a change that is not breaking must last to warn, so that a rollout can be approved first.
 const DRIFT_DELAY: Ms = 5 * MINUTE;
+/// How long the verdict about a stuck rollout lasts before it warns.
+const STUCK_ROLLOUT_DELAY: Ms = 10 * MINUTE;
+/// If the versions differ too, that verdict gets this long to warn first.
+const VERDICT_LEAD: Ms = 3 * MINUTE;
 
 /// How a monitor's tool list compares with its contract.
 #[derive(Debug, Clone)]
@@ -30,6 +37,74 @@ pub enum ToolList {
     Changed(ToolChange),
     /// An edit of `ignore_tools` has left no change that warns.
     Ignored,
+    /// Some regions serve the pinned list, and the others still serve an earlier one.
+    Behind(Behind),
+}
+
+impl ToolList {
+    /// Returns the user who approved the pinned list and the time, if no agent sees a further change.
+    pub(crate) fn approval(&self) -> Option<(&str, Ms)> {
+        match self {
+            Self::Approved(actor, at) => Some((actor, *at)),
+            Self::Behind(behind) => behind
+                .approval
+                .as_ref()
+                .map(|(actor, at)| (actor.as_str(), *at)),
+            Self::Pinned | Self::Undescribed(_) | Self::Changed(_) | Self::Ignored => None,
+        }
+    }
+}
+
+/// The regions that the pinned list has not reached.
+#[derive(Debug, Clone)]
+pub struct Behind {
+    /// The regions on each side. `None` if no successful probe confirms that any is still behind.
+    pub rollout: Option<Rollout>,
+    /// When the rollout of the pinned list began.
+    pub since: Ms,
+    /// The user who approved the pinned list, and the time.
+    pub approval: Option<(String, Ms)>,
+}
+
+impl Behind {
+    /// Warns when a stuck rollout would, unless the verdict already does.
+    fn detect(&self, monitor: &str, engine: &Engine, now: Ms) -> Detection {
+        let subject = Topic::Monitor(monitor, Concern::Contract).subject();
+        let verdict = Topic::Monitor(monitor, Concern::Verdict).subject();
+        let warns = |subject| {
+            engine.active_incident(subject).is_some()
+                && VerdictCause::of(engine.reason(subject)) == Some(VerdictCause::MixedRollout)
+        };
+        let (is_open, is_reported) = (warns(&subject), warns(&verdict));
+        let Some(rollout) = &self.rollout else {
+            let signal = if is_open {
+                Signal::Unknown
+            } else {
+                Signal::Clear
+            };
+            return Detection::new(engine, subject, signal, now);
+        };
+
+        let mut due = self.since + MAX_ROLLOUT_DURATION + STUCK_ROLLOUT_DELAY;
+        if rollout.version.is_some() {
+            due += VERDICT_LEAD;
+        }
+        if !is_open && (now < due || is_reported) {
+            return Detection::new(engine, subject, Signal::Clear, now);
+        }
+
+        let mut facts = MemberFacts::default();
+        facts.remark = ahead_sentence(rollout);
+        facts.rollout = Some(rollout.clone());
+        let headline = behind_headline(rollout);
+        let condition = Condition {
+            group: Group::Key(format!("behind in {}", rollout.behind.join(" "))),
+            ..warning("mixed_rollout", headline, facts.remark.clone(), now)
+        };
+        let mut detection = Detection::new(engine, subject, Signal::Failing(condition), now);
+        detection.update.facts = Some(facts);
+        detection
+    }
 }
 
 #[derive(Debug, Default)]
@@ -49,6 +124,7 @@ impl Detector for ContractDetector {
             let subject = Topic::Monitor(monitor, Concern::Contract).subject();
             let signal = match list {
                 ToolList::Pinned | ToolList::Approved(..) | ToolList::Ignored => Signal::Clear,
+                ToolList::Behind(behind) => return behind.detect(monitor, engine, now),
                 ToolList::Changed(change) => change.signal(now),
                 ToolList::Undescribed(Some(ChangeClass::Cosmetic)) => Signal::Unknown,
                 // A vague description must not replace a precise one.
@@ -68,6 +144,8 @@ pub struct ToolChange {
     class: Option<ChangeClass>,
     tools: Option<String>,
     changes: Option<String>,
+    /// The regions that see the change. Empty unless another region is known not to see it.
+    regions: Vec<String>,
 }
 
 impl ToolChange {
@@ -79,7 +157,14 @@ impl ToolChange {
             class: drift.and_then(Drift::worst),
             tools: drift.and_then(changed_tools),
             changes: drift.map(changes),
+            regions: Vec::new(),
         }
+    }
+
+    /// Names the only regions that see the change.
+    #[must_use]
+    pub fn only_in(self, regions: Vec<String>) -> Self {
+        Self { regions, ..self }
     }
 
     /// Starts the description with the server's old and new version, if they differ.
@@ -104,22 +189,29 @@ impl ToolChange {
             Some(class) => format!("a {} change", class_name(class)),
             None => "a change".to_owned(),
         };
-        let headline = format!(
-            "has {change} to {}",
-            self.tools.as_deref().unwrap_or("its tool list")
-        );
+        let tools = self.tools.as_deref().unwrap_or("its tool list");
+        let headline = if self.regions.is_empty() {
+            format!("has {change} to {tools}")
+        } else {
+            format!(
+                "has {change} to {tools} in {}",
+                names(&self.regions, "regions")
+            )
+        };
         let summary = self
             .changes
             .as_deref()
             .unwrap_or("The tool list differs from the contract");
         let is_breaking = self.class == Some(ChangeClass::Breaking);
+        let mut condition = warning("contract_drift", headline, summary.to_owned(), now);
+        condition.details.regions.clone_from(&self.regions);
         Signal::Failing(Condition {
             delay: if is_breaking { 0 } else { DRIFT_DELAY },
             group: self
                 .id
                 .clone()
                 .map_or_else(|| Group::Key("undescribed".to_owned()), Group::Lasting),
-            ..warning("contract_drift", headline, summary.to_owned(), now)
+            ..condition
         })
     }
 }

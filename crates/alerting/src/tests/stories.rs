@@ -1,7 +1,10 @@
 //! One fault is one story: few messages, the fault's own place, and its true duration.
 
 mod agent;
+mod fleet;
 mod logins;
+mod regions;
+mod rollouts;
 mod world;
 
 use api_types::incidents::{Incident, MemberState};

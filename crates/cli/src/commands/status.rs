@@ -119,7 +119,7 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
     text.extend(depth_note(api, monitor).await);
     if status.contract_drift.is_some() {
         let path = monitor_path(monitor, "/contract");
-        text += &tool_changes(&api.call(&Request::get(&path)).await?);
+        text += &tool_changes(&api.call(&Request::get(&path)).await?, &status);
     }
     let path = monitor_path(monitor, &format!("/transitions?limit={RECENT_TRANSITIONS}"));
     let recent: TransitionList = api.call(&Request::get(&path)).await?;
@@ -144,8 +144,11 @@ async fn depth_note(api: &Options, name: &str) -> Option<String> {
 }
 
 /// Names the changes in each tool list that differs from the pinned one.
-fn tool_changes(contract: &Contract) -> String {
-    let groups = contract.seen.iter();
+fn tool_changes(contract: &Contract, status: &StatusDetail) -> String {
+    let groups = contract
+        .seen
+        .iter()
+        .filter(|group| !status.is_behind(&group.tool_list));
     let drifts = groups.filter_map(|group| group.changes.as_ref()?.known());
     let lines = drifts.filter_map(|drift| {
         let (class, changes) = (class_name(drift.worst()?), prose(&changes(drift)));

@@ -99,6 +99,27 @@ fn pins_first_list_then_tracks_drift_and_approvals() {
 }
 
 #[test]
+fn a_former_pin_is_behind_only_while_another_agent_sees_the_present_one() {
+    let mut state = Standing::default();
+    see(&mut state, "eu-1", "old", 1);
+    see(&mut state, "ap-1", "old", 1);
+    see(&mut state, "eu-1", "new", 2);
+    assert!(!is_behind(&state, "ap-1") && !is_behind(&state, "eu-1"));
+
+    state.approve("new", "ann", None, 3).unwrap();
+    assert!(is_behind(&state, "ap-1"));
+    assert_eq!(behind_since(&state, &state.groups()[1]), Some(3));
+
+    see(&mut state, "eu-1", "old", 4);
+    assert!(!is_behind(&state, "ap-1"), "the server was rolled back");
+
+    see(&mut state, "eu-1", "new", 5);
+    see(&mut state, "ap-1", "new", 5);
+    see(&mut state, "ap-1", "old", 3_600_000);
+    assert!(!is_behind(&state, "ap-1"), "the region was rolled back");
+}
+
+#[test]
 fn declared_pin_blocks_approval_until_removed() {
     let mut state = Standing::default();
     assert!(state.declare(Some("a"), 1));

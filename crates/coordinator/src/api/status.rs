@@ -5,7 +5,7 @@ use api_types::maintenance::Maintenance;
 use api_types::network_findings::NetworkFinding;
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
 use api_types::{Lenient, Time};
-use assessment::internal::{Concern, Symptom};
+use assessment::internal::{Concern, Symptom, ahead_sentence, behind_headline};
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
@@ -14,7 +14,7 @@ use model::internal::login::ONLY_LOGIN;
 use model::monitor::{OutageRule, WarningKind};
 use model::verdict::{Flag, Verdict};
 use store::Store as _;
-use verdict::internal::PAUSED_EXPLANATION;
+use verdict::internal::{Cause, PAUSED_EXPLANATION};
 use verdict::transition::{Share, sentence_with_share};
 
 use super::monitors::parse_id;
@@ -106,6 +106,7 @@ pub(super) async fn build(
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view).await?;
     let warnings = from_detail(state, monitor, &view);
     let mut explanation = explain_verdict(state, monitor, &view, &warnings);
+    let rollout = view.rollout();
     explanation.why += &notes(state, monitor, &view);
 
     let failed_probes = view.failed_probes();
@@ -162,6 +163,7 @@ pub(super) async fn build(
         failing_share: view.share.map(failing_share),
         failed_probes,
         place: view.place,
+        rollout,
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
         addresses: view.addresses,
         tool_latency: view.tool_latency,
@@ -189,6 +191,23 @@ fn notes(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
         + &login_note(state, monitor, view)
         + &probe_notes(view)
         + &result_note(state, monitor)
+}
+
+/// Adds the regions that a release has missed to an explanation. They replace that of a stuck rollout.
+fn with_rollout(why: String, view: &MonitorDetail) -> String {
+    let Some(rollout) = &view.rollout() else {
+        return why;
+    };
+    let sentences = format!(
+        "The server {}. {}",
+        behind_headline(rollout),
+        ahead_sentence(rollout)
+    );
+    if Cause::of(view.verdict.reason.as_deref()) == Some(Cause::MixedRollout) {
+        sentences
+    } else {
+        format!("{why}. {sentences}")
+    }
 }
 
 /// Returns sentences to append if a degraded monitor has slow tools.
@@ -299,6 +318,7 @@ fn explain_verdict(
     {
         why = format!("No agent can watch this monitor: {cause}");
     }
+    why = with_rollout(why, detail);
     let (twin, side) = detail.twin.clone().unzip();
     if let Some(side) = side.flatten() {
         why = format!("{why}; {side}");

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alerting::internal::{ToolChange, ToolList};
+use alerting::internal::{Behind, ToolChange, ToolList};
 use contract::internal::{SAMPLE_INTERVAL_MS, sample_of};
 use incident::Ms;
 use model::contract::{ChangeClass, Drift};
@@ -12,7 +12,7 @@ use model::{MonitorId, MonitorOptions};
 
 use super::Incidents;
 use crate::base::clock::unix_ms;
-use crate::status::detail::DetailRequest;
+use crate::status::detail::{DetailRequest, MonitorDetail};
 
 /// How long a description is used before the tool lists are compared again.
 const REFRESH_INTERVAL: Ms = 20_000;
@@ -54,12 +54,21 @@ const fn detail_request(monitor: MonitorId) -> DetailRequest {
 }
 
 /// Returns the approval that pinned the present list. Approving the same list again does not count.
-fn approval(tracked: &contract::Standing) -> Option<ToolList> {
+fn approval(tracked: &contract::Standing) -> Option<(String, Ms)> {
     let mut runs = tracked
         .history()
         .chunk_by(|left, right| left.fingerprint == right.fingerprint);
     let pin = runs.next_back()?.first()?;
-    Some(ToolList::Approved(pin.actor.clone()?, pin.at_ms))
+    Some((pin.actor.clone()?, pin.at_ms))
+}
+
+/// Describes the regions that have seen an earlier list `since` the rollout of the pinned one began.
+fn behind(detail: &MonitorDetail, since: Ms) -> ToolList {
+    ToolList::Behind(Behind {
+        rollout: detail.tool_list_rollout().and_then(|_| detail.rollout()),
+        since,
+        approval: detail.contract.as_ref().and_then(approval),
+    })
 }
 
 /// Returns the stored list that stands in for the one that `group` sees, if that has no copy yet.
@@ -127,7 +136,9 @@ impl Incidents {
                 let approved = detail.and_then(|detail| approval(detail.contract.as_ref()?));
                 known.insert(
                     request.monitor.as_str().to_owned(),
-                    approved.unwrap_or(ToolList::Pinned),
+                    approved.map_or(ToolList::Pinned, |(actor, at)| {
+                        ToolList::Approved(actor, at)
+                    }),
                 );
             }
         }
@@ -152,6 +163,7 @@ impl Incidents {
             ToolList::Pinned
             | ToolList::Approved(..)
             | ToolList::Ignored
+            | ToolList::Behind(_)
             | ToolList::Changed(_) => None,
         }));
         for (name, class) in &drifting {
@@ -174,12 +186,12 @@ impl Incidents {
         let due = due.filter_map(|(name, _)| name.parse().ok());
         let requests: Vec<_> = due.take(MAX_LOOKUPS).map(detail_request).collect();
 
-        let mut contracts = self.tracked_contracts(&requests).await;
+        let mut details = self.timely_details(&requests).await;
         for (name, class) in drifting {
             let mut description = previous.remove(&name);
             let options = self.sources.assignments.options.get(&name);
-            if let Some(tracked) = contracts.remove(&name)
-                && let Some(mut list) = self.tool_list(&name, &tracked, &options).await
+            if let Some(detail) = details.remove(&name)
+                && let Some(mut list) = self.tool_list(&name, &detail, &options).await
             {
                 // Without an edit, the server has undone the changes that warned.
                 if matches!(list, ToolList::Ignored)
@@ -201,11 +213,8 @@ impl Incidents {
         }
     }
 
-    /// Returns the contracts of the monitors whose replicas reply in time.
-    async fn tracked_contracts(
-        &self,
-        requests: &[DetailRequest],
-    ) -> BTreeMap<String, contract::Standing> {
+    /// Returns the details of the monitors whose replicas reply in time.
+    async fn timely_details(&self, requests: &[DetailRequest]) -> BTreeMap<String, MonitorDetail> {
         let details = self
             .sources
             .status
@@ -215,7 +224,7 @@ impl Incidents {
             .iter()
             .zip(details)
             .filter_map(|(request, detail)| {
-                Some((request.monitor.as_str().to_owned(), detail.ok()??.contract?))
+                Some((request.monitor.as_str().to_owned(), detail.ok()??))
             });
         found.collect()
     }
@@ -225,9 +234,10 @@ impl Incidents {
     async fn tool_list(
         &self,
         name: &str,
-        tracked: &contract::Standing,
+        detail: &MonitorDetail,
         options: &MonitorOptions,
     ) -> Option<ToolList> {
+        let tracked = detail.contract.as_ref()?;
         let mut changed = tracked.groups();
         changed.retain(|group| !group.is_pinned);
         changed.sort_by_key(|group| {
@@ -245,7 +255,7 @@ impl Incidents {
 
         let warns = |drift: &Drift| drift.total() > drift.cosmetic;
         let pin = tracked.pin().map_or("", |pin| &pin.fingerprint);
-        let mut list = None;
+        let (mut list, mut behind_since) = (None, None);
         for group in changed {
             let sample = sample_for(tracked, &group, options, unix_ms(telemetry::clock::wall()));
             let seen = sample.or(group.fingerprint).unwrap_or_default();
@@ -260,16 +270,20 @@ impl Incidents {
                 || sample.is_some()
                 || comparison.as_ref().is_some_and(|found| warns(&found.drift));
             let rest = comparison.map(|found| found.unignored);
-            if !would_warn || rest.as_ref().is_none_or(warns) {
+            let is_serious = rest.as_ref().is_none_or(warns);
+            if is_serious && let Some(since) = detail.behind_since(&group) {
+                behind_since = behind_since.max(Some(since));
+            } else if is_serious || !would_warn {
                 let server = |fingerprint: &str| tracked.entry(fingerprint)?.seen.server.as_ref();
-                let change =
-                    ToolChange::new(id, rest.as_ref()).with_versions(server(pin), server(seen));
+                let change = ToolChange::new(id, rest.as_ref())
+                    .with_versions(server(pin), server(seen))
+                    .only_in(detail.only_regions_of(&group));
                 return Some(ToolList::Changed(change));
             }
             // Another agent may see a list with further changes.
             list = Some(ToolList::Ignored);
         }
-        list
+        behind_since.map(|since| behind(detail, since)).or(list)
     }
 }
 

@@ -7,17 +7,21 @@ use alerting::internal::{Diagnosis, Facts, MonitorState};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
+use api_types::rollout::Rollout;
 use incident::internal::Known;
-use incident::{MonitorInfo, Ms};
+use incident::{MonitorInfo, Ms, Record};
 use model::verdict::Verdict;
 use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};
 use verdict::Transition;
 use verdict::internal::RuleId;
 
-use super::Incidents;
+use super::{Incidents, rows};
 use crate::control::transitions;
 use crate::history::probes::{self, StoredProbe};
+
+/// How many of a monitor's incidents are searched for its latest outage.
+const MAX_RECENT_INCIDENTS: usize = 16;
 
 /// The facts for one change of the engine.
 pub(super) struct Lookup<'a> {
@@ -153,6 +157,31 @@ impl Facts<StoreError> for Lookup<'_> {
         };
         let mut latest = transitions::recent(&self.service.sources.store, &id, 1).await?;
         Ok(latest.pop().map(|(_, transition)| transition))
+    }
+
+    async fn rollout(&self, name: &str) -> Option<Rollout> {
+        let status = &self.service.sources.status;
+        status
+            .detail(&name.parse().ok()?, None)
+            .await
+            .ok()??
+            .version_rollout
+    }
+
+    async fn latest_outage(&self, name: &str) -> Result<Option<Record>, StoreError> {
+        let store = &self.service.sources.store;
+        for id in rows::ids_of_monitor(store, name)
+            .await?
+            .into_iter()
+            .take(MAX_RECENT_INCIDENTS)
+        {
+            if let Some(record) = rows::read_record(store, id).await?
+                && record.reports_outage(name)
+            {
+                return Ok(Some(record));
+            }
+        }
+        Ok(None)
     }
 
     async fn diagnose(

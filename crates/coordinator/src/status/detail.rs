@@ -3,6 +3,7 @@
 
 mod addresses;
 pub(crate) mod encoding;
+mod releases;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -10,7 +11,9 @@ use std::time::Instant;
 use api_types::Time;
 use api_types::internal::{FailedProbe, PhasePercentiles, RegionPhases, ToolLatency};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
+use api_types::rollout::Rollout;
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
+use assessment::internal::rollout_of;
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use verdict::evaluator::CurrentVerdict;
@@ -51,6 +54,9 @@ pub(crate) struct MonitorDetail {
     /// Where a regional fault is. Replicas up to release 0.4.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<String>,
+    /// The regions that get different versions. Replicas up to release 0.7.0 do not send them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) version_rollout: Option<Rollout>,
     /// Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) network_findings: Vec<NetworkFinding>,
@@ -221,6 +227,9 @@ impl MonitorDetail {
             twin,
             share: view.share,
             place: view.place,
+            version_rollout: view
+                .rollout
+                .map(|found| rollout_of(found, |at| states.clock.wall(at))),
             suspicion: view
                 .suspicion
                 .map(|it| (states.clock.wall(it.since), it.failing)),

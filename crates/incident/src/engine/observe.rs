@@ -196,10 +196,16 @@ impl Engine {
         let header = previous.and_then(|(id, _)| self.header(id));
         let before = previous.map(|(_, member)| member);
         let (mut member, mut onset) = Member::failing(before, observation, condition, header);
+        let before = before.cloned();
         let previous = previous.map(|(id, member)| (id, member.is_active()));
         member.adopt_facts(facts, &condition.details);
 
         let (id, event) = self.place(observation, condition, member.severity, now);
+        if let Some(before) = &before
+            && previous.is_some_and(|(old, is_active)| is_active || old == id)
+        {
+            member.follow(before);
+        }
         match previous.filter(|(old, _)| *old != id) {
             Some((_, true)) => {
                 let reason = match self.header(id).and_then(|it| it.storm) {

@@ -36,6 +36,7 @@ impl Member {
             improved: previous.and_then(|member| member.improved),
             ..Self::new(condition.severity, condition.since)
         });
+        let was_flapping = member.is_flapping;
         // An unknown verdict has no evidence that would describe the problem better.
         let is_unknown = seen.lacks_evidence() && condition.severity < IncidentSeverity::Critical;
         // A credential shares its subject with the certificate, but each needs its own alert.
@@ -56,6 +57,10 @@ impl Member {
         } else {
             member.persist(condition, seen, header)
         };
+
+        if previous.is_some_and(|previous| !is_same_fault(&previous.details, &condition.details)) {
+            member.is_flapping &= was_flapping;
+        }
 
         member.local_fault =
             member.next_local_fault(seen.verdict, &condition.details, condition.since);
@@ -176,4 +181,13 @@ impl Member {
 fn topic(details: &Details) -> String {
     let prefix = if details.is_path() { "path " } else { "" };
     format!("{prefix}{}", scope(details))
+}
+
+/// Returns whether two problems are alike enough for the second to be a return of the first.
+fn is_same_fault(old: &Details, new: &Details) -> bool {
+    old.regions
+        .iter()
+        .any(|region| new.regions.contains(region))
+        || old.scope == new.scope && (old.scope.is_some() || old.reason == new.reason)
+        || scope(old) == WHOLE && scope(new) == WHOLE && old.headline == new.headline
 }

@@ -7,7 +7,7 @@ use api_types::Time;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState, TimelineEvent,
 };
-use api_types::internal::is_ended_by_edit;
+use api_types::internal::{course, is_ended_by_edit};
 use model::internal::{hosted, phrase_of_code};
 use model::verdict::Verdict;
 
@@ -56,6 +56,9 @@ pub(super) fn message(
         super::place::describe(&mut message, incident, context, now);
     }
     message.fact("Since", &*clock(incident.since, context, now));
+    for (label, text) in course(incident, &context.facts, |time| clock(time, context, now)) {
+        message.fact(label, &*text);
+    }
     message.fact("Edit", problem.edit().as_deref());
     message.fact("Deploy", &*deploy(incident));
     if change == Change::Resolved && resembles_restart(incident, context) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api_types::Time;
-use api_types::incidents::{Incident, WitnessState};
+use api_types::incidents::{Incident, IncidentKind, WitnessState};
 use assessment::internal::{Assessment, Part, affected_places, regional_sides, unaffected_places};
 use model::verdict::Verdict;
 
@@ -34,7 +34,7 @@ pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Con
     if is_about_path(incident) {
         // The figures already name the places that are normal.
         message.fact("Affected from", &*list(&affected, MAX_PLACES));
-    } else if !affected.is_empty() {
+    } else if !affected.is_empty() && incident.kind != IncidentKind::Contract {
         message.fact("Failing from", &*list(&affected, MAX_PLACES));
         message.fact("Still reachable from", &*list(&unaffected, MAX_PLACES));
         // Without this, a region that has not voted yet would seem to work.

@@ -1,15 +1,15 @@
 //! What failed, in the server's words where there are any, and what to do first.
 
+mod advice;
+
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
 use api_types::internal::{differing_errors, facts_in};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
-use assessment::internal::{
-    Area, Assessment, Cause, Concern, EVERYWHERE, Part, Symptom, address_symptom, regional_sides,
-};
+use assessment::internal::{Assessment, Cause, Concern};
 use model::Reason;
-use model::internal::{login, next_step, phrase};
+use model::internal::phrase;
 use model::verdict::Verdict;
 
 use super::{Message, elapsed};
@@ -21,29 +21,6 @@ pub(super) const QUOTE: &str = "Server said";
 const MAX_CHANGES: usize = 1_200;
 /// Maximum length of quoted results, with the assertion that follows them.
 const MAX_RESULTS: usize = 1_200;
-/// What else can cause a timeout.
-const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
-                          the monitor's step_timeout to 60s and total_timeout to 90s.";
-/// The first step when only some regions or providers fail.
-const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
-                        CDN or replica that serves the failing regions.";
-const ONE_AGENT: &str = "Other agents in its region succeed, so check the address that this agent's DNS \
-                         resolver returns, its own network, and any firewall rule for its address.";
-const ONE_PROVIDER: &str = "The server works from other providers, so check the route from this provider, \
-                            and any firewall rule for its address ranges.";
-const MTU: &str =
-    "The failing agents can connect, so the path may drop only large packets: check its MTU.";
-/// The first step when only some regions or providers are slow or lose packets.
-const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
-                    replica that serves the affected agents.";
-const EVERY_PATH: &str =
-    "Check the server's uplink, and the network status of its hosting provider or CDN.";
-const ONLY_PATH: &str = "Check the uplinks of the server and of the agent. An agent at another provider would tell them apart.";
-const AGENT_NETWORK: &str =
-    "Check the uplink of the agent's host, and the network status of its provider.";
-/// The first step when the server blocks every agent that reports.
-const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
-                       other agents with: parallax agents list";
 
 /// Agents can return without a transition, so weak evidence is reported only for this long after one.
 const WEAKNESS_SECONDS: i64 = 120;
@@ -115,6 +92,7 @@ impl<'a> Problem<'a> {
                 Cause::Latency
                     | Cause::Checks
                     | Cause::Addresses
+                    | Cause::MixedRollout
                     | Cause::Harm(_)
                     | Cause::AgentsBlocked
                     | Cause::RenewalLimited
@@ -150,7 +128,9 @@ impl<'a> Problem<'a> {
     pub(super) fn describe(&self, message: &mut Message) {
         // Facts are plain text, in which backticks would look like broken markup.
         let remark = self.facts.remark.replace('`', "\"");
-        if self.incident.kind == IncidentKind::Contract {
+        if self.facts.rollout.is_some() {
+            message.fact("Elsewhere", &*remark);
+        } else if self.incident.kind == IncidentKind::Contract {
             message.fact_within(MAX_CHANGES, "Changes", &remark);
         } else if self.incident.reason.as_deref() == Some(model::internal::ERROR_RESULT) {
             message.fact_within(MAX_RESULTS, "Problem", &remark);
@@ -170,6 +150,10 @@ impl<'a> Problem<'a> {
 
     /// Adds the problem to a message about its end. The label shows that it is not current.
     pub(super) fn recall(&self, message: &mut Message) {
+        // The title names the regions that were behind.
+        if self.facts.rollout.is_some() {
+            return;
+        }
         let mut text = self
             .cause()
             .unwrap_or_else(|| self.facts.remark.replace('`', "\""));
@@ -210,125 +194,6 @@ impl<'a> Problem<'a> {
         parts.join(", ")
     }
 
-    /// Returns what to do first.
-    pub(super) fn next_step(&self) -> String {
-        let incident = self.incident;
-        let monitor = self.failure.map(|it| &it.monitor);
-        let monitor = monitor
-            .or(incident.monitors.first())
-            .map_or("NAME", |it| it);
-        if incident.kind == IncidentKind::Contract {
-            return format!(
-                "If the change is not intended, roll the server back. If it is, approve it on the \
-                 incident's page. To see all of it: parallax contract diff {monitor}"
-            );
-        }
-        if is_about_path(incident) {
-            return format!(
-                "{} To compare the regions: parallax status {monitor}",
-                self.path_step()
-            );
-        }
-        let assessment = assess(incident, &self.facts);
-        if let Some(monitor) = self.ended_login {
-            let url = self.facts.login_url.as_deref().unwrap_or("URL");
-            return format!(
-                "Log in again on the monitor's page, or run: parallax auth login {url} --monitor {monitor}"
-            );
-        }
-        if assessment.cause == Cause::AgentsBlocked {
-            return BLOCKED.to_owned();
-        }
-        if assessment.cause == Cause::Addresses {
-            let step = address_step(incident);
-            return format!("{step} To list the addresses: parallax status {monitor}");
-        }
-        self.failure_steps(&assessment, monitor)
-    }
-
-    /// Returns the recent changes to check, and the advice for the probes' error.
-    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> String {
-        let incident = self.incident;
-        let mut steps = Vec::new();
-        let deploy = incident.deploy.as_ref();
-        let is_expiry = incident.kind == IncidentKind::Expiry;
-        if let Some(deploy) = deploy.filter(|it| it.at <= incident.since && !is_expiry) {
-            let version = deploy.version.as_deref().unwrap_or_default();
-            let name = format!("{} {version}", deploy.kind);
-            let name = name.trim_end();
-            steps.push(format!(
-                "Suspect the {name} first, and undo it if in doubt."
-            ));
-        }
-        if self.facts.edit.is_some() {
-            steps.push("Check the edit of the monitor.".to_owned());
-        }
-        let code = self.reason.map(Reason::as_str);
-        let advice = code.or(incident.reason.as_deref()).and_then(next_step);
-        if let Some(step) = self.regional_step() {
-            steps.push(step.to_owned());
-            if matches!(
-                self.reason,
-                Some(
-                    Reason::TlsTimeout
-                        | Reason::HttpTimeoutBody
-                        | Reason::HttpTimeoutHeaders
-                        | Reason::McpSseStalled
-                )
-            ) {
-                steps.push(MTU.to_owned());
-            }
-        } else if assessment.part == Part::Login {
-            steps.push(login::NEXT_STEP.to_owned());
-        } else {
-            steps.extend(advice.map(str::to_owned));
-            if self.reason == Some(Reason::HttpTimeoutHeaders) {
-                steps.push(COLD_START.to_owned());
-            } else if incident.kind == IncidentKind::Slo {
-                steps.push(format!("Look for timeouts among them. {COLD_START}"));
-            }
-        }
-        if self.reason.is_some() {
-            steps.push(format!("To try it now: parallax monitor probe {monitor}"));
-        }
-        steps.join(" ")
-    }
-
-    /// Returns the first step for slow or lossy paths.
-    fn path_step(&self) -> &'static str {
-        let incident = self.incident;
-        if assess(incident, &self.facts).cause == Cause::AgentNetwork {
-            AGENT_NETWORK
-        } else if incident.scope.as_deref() != Some(EVERYWHERE) {
-            PATH
-        } else if incident
-            .evidence
-            .as_ref()
-            .is_some_and(|it| it.independent_failing == 1)
-        {
-            ONLY_PATH
-        } else {
-            EVERY_PATH
-        }
-    }
-
-    /// Returns the first step if the server works from other places.
-    fn regional_step(&self) -> Option<&'static str> {
-        let sides = regional_sides(self.incident)?;
-        let is_network = self
-            .reason
-            .is_some_and(|it| it.class() == model::Class::Network);
-        let is_regional = self.incident.evidence.as_ref()?.verdict == Verdict::Regional;
-        if !is_regional && (!is_network || sides.unaffected.is_empty()) {
-            return None;
-        }
-        Some(match sides.place()[..] {
-            [Area::Agent(_)] => ONE_AGENT,
-            [Area::Provider(_)] => ONE_PROVIDER,
-            _ => REGIONAL,
-        })
-    }
-
     /// Describes the edit that preceded the problem.
     pub(super) fn edit(&self) -> Option<String> {
         let (member, edit) = self.edit?;
@@ -361,16 +226,5 @@ impl<'a> Problem<'a> {
             parts.extend(self.facts.weak_evidence.clone());
         }
         parts.join(". ")
-    }
-}
-
-/// Returns the first step for a problem of the server's addresses.
-fn address_step(incident: &Incident) -> &'static str {
-    match address_symptom(incident.reason.as_deref()) {
-        Some(Symptom::NoIpv4) => "Add an A record with a public address.",
-        Some(Symptom::PrivateAddress) => "Remove the private address from public DNS.",
-        _ => {
-            "Check the server, load balancer and firewall behind each failing address, or correct its DNS record."
-        }
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rewind::clamp;
 use super::routing::earliest;
-use super::view::View;
+use super::view::{Extent, View};
 use super::{MINUTE, Ms, unix_ms};
 use crate::ending::Ending;
 use crate::state::Page;
@@ -19,6 +19,9 @@ const UPDATE_INTERVAL: Ms = MINUTE;
 const NEWS_DELAY: Ms = 30_000;
 /// Replaces that delay for a warning that is losing members. Its resolution usually comes first.
 const RECOVERY_DELAY: Ms = 10 * MINUTE;
+/// Replaces it for a warning that only gains or loses regions. Its reader would not act differently, and
+/// a page or the resolution often comes first.
+const SPREAD_DELAY: Ms = 3 * MINUTE;
 /// Replaces it for an outage that has become partial. Its severity falls after a minute, and one update reports both.
 const FALL_DELAY: Ms = 70_000;
 /// Minimum time between a message and an update that returns to facts that were sent earlier,
@@ -68,6 +71,9 @@ pub(super) struct Thread {
     noted_at: Option<Time>,
     /// The [`View::fingerprint`] of the recent messages, newest first.
     fingerprints: Vec<u64>,
+    /// The [`View::extent`] of the latest message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extent: Option<Extent>,
     /// Since when the facts have differed from those of the latest message.
     changed_at: Option<Ms>,
     pub(super) monitors: Vec<String>,
@@ -167,7 +173,8 @@ impl Thread {
         if is_failing && view.is_escalated && !self.is_escalated {
             return (Next::Page(Change::Escalation), Some(0));
         }
-        if is_failing && (self.needs_page || view.severity() > self.severity) {
+        let needs_page = is_failing && self.needs_page;
+        if needs_page && !self.is_spreading(view) || is_failing && view.severity() > self.severity {
             return (Next::Page(Change::Updated), Some(0));
         }
         match (self.is_acknowledged, view.is_acknowledged()) {
@@ -186,6 +193,7 @@ impl Thread {
             None
         };
         match earliest(update_at, reminder_at) {
+            at if at == update_at && needs_page => (Next::Page(Change::Updated), at),
             at if at == update_at => (Next::Send(Change::Updated), at),
             at => (Next::Send(Change::Reminder), at),
         }
@@ -211,12 +219,24 @@ impl Thread {
             && !self.omits_member(view);
         let delay = if is_receding {
             RECOVERY_DELAY
+        } else if self.is_spreading(view) {
+            SPREAD_DELAY
         } else if view.is_about_to_fall() {
             FALL_DELAY
         } else {
             NEWS_DELAY
         };
         Some((*self.changed_at.get_or_insert(now) + delay).max(self.sent_at + interval))
+    }
+
+    /// Returns whether only the regions of a warning have changed. The author of an acknowledgement could
+    /// not see those, and is told at once.
+    fn is_spreading(&self, view: &View<'_>) -> bool {
+        !self.is_acknowledged
+            && self.extent.as_ref().is_some_and(|sent| {
+                view.extent().is_some_and(|present| present.resizes(sent))
+                    && self.fingerprints.first() != Some(&view.fingerprint())
+            })
     }
 
     /// Returns whether a member is failing that the latest message did not name.
@@ -271,6 +291,7 @@ impl Thread {
             self.fingerprints.retain(|other| *other != fingerprint);
             self.fingerprints.insert(0, fingerprint);
             self.fingerprints.truncate(MAX_FINGERPRINTS);
+            self.extent = view.extent();
             self.recovered = view.recovered_count();
             self.changed_at = None;
         }

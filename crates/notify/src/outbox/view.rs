@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use api_types::Time;
-use api_types::incidents::{Incident, IncidentMember, IncidentState, MemberState, TimelineEvent};
+use api_types::incidents::{
+    Incident, IncidentKind, IncidentMember, IncidentState, MemberState, TimelineEvent,
+};
 use assessment::internal::uplink_agent;
 use aws_lc_rs::digest::{SHA256, digest};
 use model::verdict::Verdict;
 use resource::IncidentSeverity;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::routing::{Audience, earliest, severity};
 use super::{DAY, MINUTE, Ms, Outbox, unix_ms};
@@ -39,6 +42,29 @@ pub(super) struct View<'a> {
     pub(super) has_ended_login: bool,
     /// Why the channel no longer receives the incident, if it does not.
     pub(super) exclusion: Option<Ending>,
+}
+
+/// A problem and the regions that have it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Extent {
+    problem: u64,
+    /// Empty for a change that no region is known to lack.
+    regions: BTreeSet<String>,
+}
+
+impl Extent {
+    /// Returns whether this is the `earlier` problem, which has only spread or receded.
+    pub(super) fn resizes(&self, earlier: &Self) -> bool {
+        let (old, new) = (&earlier.regions, &self.regions);
+        let has_moved = !old.is_empty() && !new.is_empty() && old.is_disjoint(new);
+        self.problem == earlier.problem && old != new && !has_moved
+    }
+}
+
+fn hash(facts: &Value) -> u64 {
+    let hash = digest(&SHA256, facts.to_string().as_bytes());
+    let bytes = hash.as_ref().iter().take(6);
+    bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
 impl Outbox {
@@ -226,10 +252,35 @@ impl<'a> View<'a> {
             .iter()
             .filter(|member| uplink_agent(member.scope.as_deref()).is_none());
         let members: Vec<_> = of_servers.map(describe).collect();
-        let facts = json!([self.severity(), whole, deploy.map(|it| it.id), members]);
-        let hash = digest(&SHA256, facts.to_string().as_bytes());
-        let bytes = hash.as_ref().iter().take(6);
-        bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
+        hash(&json!([
+            self.severity(),
+            whole,
+            deploy.map(|it| it.id),
+            members
+        ]))
+    }
+
+    /// Returns what a warning about some regions reports, with its regions apart from the rest.
+    pub(super) fn extent(&self) -> Option<Extent> {
+        if self.severity() == IncidentSeverity::Critical {
+            return None;
+        }
+        let is_change = self.incident.kind == IncidentKind::Contract;
+        let describe = |member: &&'a IncidentMember| {
+            let verdict = member.verdict.as_ref().and_then(|verdict| verdict.known());
+            let is_local = matches!(verdict, Some(Verdict::Regional | Verdict::Partial))
+                && !member.regions.is_empty();
+            let change = is_change.then_some(&member.summary);
+            (is_local || is_change).then_some((&member.monitor, &member.reason, change))
+        };
+
+        let problems: Vec<_> = self.members.iter().map(describe).collect::<Option<_>>()?;
+        let deploy = self.incident.deploy.as_ref().map(|deploy| deploy.id);
+        let regions = self.members.iter().flat_map(|member| &member.regions);
+        Some(Extent {
+            problem: hash(&json!([problems, deploy])),
+            regions: regions.cloned().collect(),
+        })
     }
 
     pub(super) fn noted_at(&self) -> Option<Time> {

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, WitnessState};
+use api_types::member_facts::MemberFacts;
 
-use super::IncidentPage;
+use super::{IncidentPage, IncidentView};
 use crate::wording::ShownError;
 
 pub(super) fn error(failure: &IncidentFailure) -> ShownError {
@@ -68,5 +70,19 @@ impl IncidentPage<'_> {
 
     pub(super) fn is_tool_change(&self) -> bool {
         self.incident.kind == IncidentKind::Contract && !self.incident.manual
+    }
+}
+
+impl IncidentView<'_> {
+    /// Returns whether the problem is a rollout that has missed some regions.
+    pub(super) fn is_about_rollout(&self) -> bool {
+        MemberFacts::of_lead(self.incident, self.facts)
+            .is_some_and(|(_, facts)| facts.rollout.is_some())
+    }
+
+    /// Returns the lines about earlier episodes, and about a correction by late results.
+    pub(super) fn course(&self) -> Vec<(&'static str, String)> {
+        let clock = |time: Time| time.0.strftime("%F %T UTC").to_string();
+        api_types::internal::course(self.incident, self.facts, clock)
     }
 }

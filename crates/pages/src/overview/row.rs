@@ -62,9 +62,14 @@ impl OverviewRow {
         crate::paths::place(&self.status)
     }
 
-    /// Returns how long the verdict has lasted, and its reason or a change to the tool list.
+    /// Returns how long the verdict has lasted, and its reason, a missed rollout or a change to the tool list.
     pub(super) fn note(&self, now: &Time) -> String {
         let (status, age) = (&self.status, self.status.since.until(now));
+        if let Some(rollout) = &status.rollout
+            && matches!(status.reason.as_deref(), None | Some("mixed_rollout"))
+        {
+            return format!("{age} · behind in {}", rollout.behind.join(", "));
+        }
         match status.reason.as_ref().filter(|_| !status.paused) {
             Some(reason) => format!("{age} · {}", reason.phrase()),
             None if status.contract_drift.is_some() => format!("{age} · tools changed"),

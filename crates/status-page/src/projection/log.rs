@@ -111,6 +111,13 @@ impl Log {
 
     /// Applies the monitor's next transition, including those of a pause.
     pub fn handle_transition(&mut self, transition: &Transition) {
+        if verdict::internal::late_successes(&transition.evidence)
+            .next()
+            .is_some()
+        {
+            self.confine_latest_outage();
+        }
+
         let it = Assessment::of(transition);
         if it.closure == Some(Closure::Edited) {
             // The former probe is no longer made, which closes its outage.
@@ -128,6 +135,15 @@ impl Log {
             self.late
                 .drain(..self.late.len().saturating_sub(MAX_ENTRIES));
         }
+    }
+
+    /// Records that the latest outage affected only some places.
+    fn confine_latest_outage(&mut self) {
+        let mut entries = self.entries.iter_mut();
+        if let Some(outage) = entries.rfind(|entry| entry.service == Service::Down) {
+            outage.service = Service::Partial;
+        }
+        self.entries.dedup_by_key(|entry| entry.service);
     }
 
     /// Applies what incidents have concluded about refusals. Returns `true` if the stored form has

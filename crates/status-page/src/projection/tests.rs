@@ -413,6 +413,29 @@ fn an_outage_in_a_gap_is_published_as_a_past_one() {
 }
 
 #[test]
+fn late_successes_make_the_latest_outage_a_partial_one() {
+    for minutes_later in [0, 20] {
+        let mut world = World::new();
+        world.set("a", Outage, "").wait(2).set("a", Up, "").wait(10);
+        world.set("a", Outage, "").wait(3);
+        if minutes_later > 0 {
+            world.set("a", Up, "").wait(minutes_later);
+        }
+        assert_eq!(world.minutes().1, 5);
+
+        let mut correction = transition(world.now, Up, "");
+        correction.evidence.explanations = vec!["reached_by:eu-a".to_owned()];
+        world.log("a").handle_transition(&correction);
+
+        let today = world.view().days(&world.spec.components[0]).pop().unwrap();
+        assert_eq!(
+            [today.outage, today.partial_outage].map(|time| time.as_mins()),
+            [2, 3]
+        );
+    }
+}
+
+#[test]
 fn a_component_keeps_its_history_when_its_monitor_is_replaced() {
     for name in ["a", "renamed"] {
         let mut world = World::new();

@@ -83,6 +83,7 @@ impl Evaluator {
             self.apply(proposal, &tally, mesh, now);
         }
         if let Some(past_outage) = self.late.report(&view!(self, mesh, now)) {
+            self.memory.disproof.handle_transition(&past_outage);
             self.current = CurrentVerdict::after(&past_outage);
             self.current.reason = None;
             if past_outage.previous != Verdict::Up {

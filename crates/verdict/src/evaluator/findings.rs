@@ -2,6 +2,7 @@
 
 use super::Evaluator;
 use crate::finding::{Finding, FindingList, Symptom};
+use crate::rollout::Rollout;
 use crate::stages::findings::Findings;
 use crate::stages::findings::describe::with_present_figures;
 use crate::{Mesh, Ms};
@@ -75,4 +76,10 @@ pub fn usual_round_trips(evaluator: &Evaluator) -> impl Iterator<Item = (String,
         .zip(&evaluator.results.paths)
         .map(|(witness, path)| (witness.agent.clone(), path.round_trip.normal()))
         .filter(|(_, ms)| *ms > 0)
+}
+
+/// Returns the regions that get different versions of the server, whatever the verdict is.
+#[must_use]
+pub fn rollout(evaluator: &Evaluator, mesh: &Mesh, now: Ms) -> Option<Rollout> {
+    Rollout::of(&view!(evaluator, mesh, now))
 }

@@ -44,6 +44,10 @@ impl Evaluator {
                 .samples
                 .retain(|it| usize::from(it.agent) != index);
         }
+        self.memory.disproof.track(agent, seen, now);
+        if self.memory.disproof.is_due(self.current.verdict) {
+            self.timer.next_evaluation = self.timer.next_evaluation.min(now);
+        }
         let ttl = self.policy.ttl();
         let is_cancelled =
             matches!(seen.outcome, Outcome::Inconclusive { reason } if reason == Reason::Cancelled);

@@ -12,9 +12,11 @@ pub(crate) mod alternative;
 pub(crate) mod backstop;
 mod block;
 pub(crate) mod degraded;
+pub(crate) mod disproof;
 pub(crate) mod episode;
 pub(crate) mod flap;
 mod maintenance;
+mod majority;
 pub(crate) mod outage;
 pub(crate) mod partial;
 pub(crate) mod path;
@@ -91,6 +93,7 @@ pub(crate) struct Memory {
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,
     pub(crate) episode: episode::Episode,
+    pub(crate) disproof: disproof::Disproof,
     pub(crate) alternative_rule: Option<Box<alternative::AlternativeRule>>,
     /// When a quorum was last rate-limited.
     limited_at: Ms,
@@ -121,6 +124,7 @@ impl Memory {
         }
         self.repair = self.repair.after(change);
         self.episode.handle_transition(change);
+        self.disproof.handle_transition(change);
     }
 
     /// Applies the stored transitions, newest first. The current verdict began at `since`.
@@ -130,6 +134,7 @@ impl Memory {
         self.flaps.apply_transitions(past);
         self.block.restore(past);
         self.episode.restore(past);
+        self.disproof.restore(past);
     }
 }
 

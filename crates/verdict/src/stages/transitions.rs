@@ -14,7 +14,7 @@ use crate::transition::Said;
 use crate::types::Queue;
 use crate::witness::fault_place::Sides;
 use crate::{Evidence, Ms, Transition, Witness};
-use grounds::{evidence, explain, flags};
+use grounds::{evidence, explain, findings, flags, reaching};
 use paging::Paging;
 
 /// How long a regional or partial fault must affect fewer agents before its scope is updated.
@@ -61,6 +61,8 @@ impl Transitions {
             && has_same_meaning(view, proposal, tally)
             && !has_new_place(view, proposal, tally, memory)
             && !address::has_spread(view)
+            && !has_reached_further(view, proposal, tally)
+            && !memory.disproof.is_due(proposal.verdict)
             && !self.has_new_error(view, proposal, tally);
         let is_outage = proposal.verdict == Verdict::Outage;
         let may_page = is_outage && self.paging.may_page(view, proposal, memory);
@@ -90,6 +92,7 @@ impl Transitions {
         };
         explain(view, &mut change);
         memory.episode.annotate(&mut change);
+        memory.disproof.annotate(&mut change);
         if let Some(split) = address::split(view, proposal) {
             split.record_in(&mut change.evidence);
         }
@@ -165,7 +168,7 @@ impl Transitions {
 fn has_new_place(view: &View, proposal: &Proposal, tally: &Tally, memory: &Memory) -> bool {
     let before = &view.current.evidence;
     let place = |it: &Evidence| Sides::of(it, view.panel).place();
-    let ok = tally.levels[proposal.level].ok & !proposal.failing;
+    let ok = reaching(view, proposal, tally);
     // The counts only grow, so agents that alternate cannot fill the history.
     let has_grown = [proposal.failing, ok].map(|it| it.count_ones() as usize)
         > [before.failing.len(), before.ok.len()];
@@ -173,6 +176,16 @@ fn has_new_place(view: &View, proposal: &Proposal, tally: &Tally, memory: &Memor
         && matches!(proposal.scope, None | Some(Scope::Listed(_)))
         && has_grown
         && place(&evidence(view, proposal, tally, memory)) != place(before)
+}
+
+/// Returns whether an outage has reached an agent that its transition reported as successful.
+fn has_reached_further(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
+    let (level, cited) = (&tally.levels[proposal.level], &view.current.evidence.ok);
+
+    // The count only falls, so agents that alternate cannot fill the history.
+    proposal.verdict == Verdict::Outage
+        && view.named(cited.iter()) & level.fail & level.persistent != 0
+        && (reaching(view, proposal, tally).count_ones() as usize) < cited.len()
 }
 
 /// Updates the details of a verdict that continues without a transition.
@@ -195,6 +208,10 @@ fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
     let refuses = new.is_some_and(Cause::is_refusal);
     if proposal.is_about_paths() || view.current.is_about_paths() {
         return new == old && view.current.evidence.is_by(proposal.rule);
+    } else if new == Some(Cause::MixedRollout) {
+        let known = view.current.evidence.explanations.last();
+        return new == old
+            && findings(view, proposal, tally).is_none_or(|behind| Some(&behind) == known);
     } else if proposal.verdict == Verdict::RateLimited {
         return view.current.evidence.is_by(proposal.rule);
     } else if proposal.verdict == Verdict::AuthWalled {
@@ -214,7 +231,7 @@ fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
                 .any(|it| matches!(it, Some(Cause::Flapping | Cause::Latency | Cause::Checks)))
             || new == old;
     }
-    let is_reached = tally.levels[proposal.level].ok & !proposal.failing != 0;
+    let is_reached = reaching(view, proposal, tally) != 0;
     refuses == old.is_some_and(Cause::is_refusal)
         && (!refuses || is_reached == (view.current.evidence.independent_ok > 0))
 }

@@ -129,6 +129,11 @@ fn explain_outage(current: &CurrentVerdict) -> String {
             "{subject} is still failing for {failing} ({error}){protocol}. \
              The outage ends when at least 2 witnesses succeed and outnumber those that fail"
         )
+    } else if (1..count).contains(&current.evidence.independent_ok) {
+        let reaching = witnesses(current.evidence.independent_ok);
+        format!(
+            "{subject} is failing for {failing} ({error}){protocol}. Only {reaching} can reach it"
+        )
     } else {
         format!("{subject} is failing for {failing} ({error}){protocol}")
     }
@@ -186,14 +191,14 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
 
 fn explain_degraded(current: &CurrentVerdict) -> String {
     let evidence = &current.evidence;
+    let findings = evidence
+        .explanations
+        .last()
+        .map(|sentence| format!(". {sentence}"))
+        .unwrap_or_default();
     match current.cause() {
         Some(Cause::Latency) => {
-            let figures = evidence
-                .explanations
-                .last()
-                .map(|it| format!(". {it}"))
-                .unwrap_or_default();
-            format!("The target is slower than usual for at least half of the agents{figures}")
+            format!("The target is slower than usual for at least half of the agents{findings}")
         }
         Some(Cause::Flapping) => format!(
             "The target is flapping: it fails about every {} s, and {}",
@@ -205,7 +210,7 @@ fn explain_degraded(current: &CurrentVerdict) -> String {
             },
         ),
         Some(Cause::MixedRollout) => format!(
-            "Several server versions have been responding for longer than a normal rollout takes: {}",
+            "Several server versions have been responding for longer than a normal rollout takes: {}{findings}",
             scope(current),
         ),
         Some(Cause::Checks) if evidence.is_by(RuleId::Unnoticed) => {

@@ -621,9 +621,8 @@ spec:
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
             $labels.monitor }}
-          description: The server works for other agents, so the problem is probably on
-            the network path. Run `parallax status {{ $labels.monitor }}` to see which
-            regions or providers are affected.
+          description: The server works for other agents. Run `parallax status {{ $labels.monitor
+            }}` to see the error, and which regions or providers are affected.
           runbook_url: https://runbooks.example.com/ParallaxRegional.md
           summary: '{{ $labels.monitor }} is unreachable from {{ or $labels.place `some
             regions or providers` }}'

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::Login;
-use crate::Step::{Block, Disconnect, Edit, Maintenance, Return, Snooze, StopAgent, StopAgents};
+use crate::Step::{
+    Block, Disallow, Disconnect, Edit, Maintenance, Return, Snooze, StopAgent, StopAgents,
+};
 use crate::Target::{Failing, Forbidding, LockedOut, RateLimiting, Regional};
 
 const TWO: Setup = Setup {
@@ -229,4 +231,19 @@ fn a_block_during_a_tool_failure_pages_as_unseen_when_the_other_agent_stops() {
         assert_eq!(report.unseen_pages(PagerDuty(0)), 1, "{delay}");
         assert_eq!(report.pages(PagerDuty(0)), 2, "{delay}");
     }
+}
+
+#[test]
+fn disallowing_an_address_after_a_block_is_not_published() {
+    play(
+        Setup {
+            interval: 300,
+            ..Setup::PLAIN
+        },
+        &[
+            (134, Block(1, true)),
+            (196, Disallow(1, true)),
+            (1, Set(0, Stopped)),
+        ],
+    );
 }

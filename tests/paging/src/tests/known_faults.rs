@@ -125,22 +125,6 @@ fn maintenance_of_another_monitor_does_not_repeat_a_page_for_a_gap() {
 }
 
 #[test]
-#[should_panic(expected = "the page reports a matter that no user has noticed")]
-fn disallowing_an_address_after_a_block_is_not_published() {
-    play(
-        Setup {
-            interval: 300,
-            ..Setup::PLAIN
-        },
-        &[
-            (134, Block(1, true)),
-            (196, Disallow(1, true)),
-            (1, Set(0, Stopped)),
-        ],
-    );
-}
-
-#[test]
 #[should_panic(expected = "an outage is not shown")]
 fn an_outage_is_published_in_time_when_the_unblocked_agent_returns() {
     play(

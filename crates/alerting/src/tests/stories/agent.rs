@@ -4,12 +4,23 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use incident::{MINUTE, Ms};
+use model::report::ServerInfo;
 use model::{Failure, Outcome, Phase, Reason, Step};
 use verdict::Seen;
 use verdict::internal::{AddressReport, Attempt, AttemptKind, Timing};
 
 pub(super) const A: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 pub(super) const B: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
+
+/// The state of an agent and its connection to the coordinator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Link {
+    Up,
+    /// The agent keeps probing, and uploads its backlog afterwards.
+    Cut,
+    /// The agent is not running.
+    Dead,
+}
 
 /// What an agent finds on its way to a server at one moment.
 #[derive(Debug, Clone)]
@@ -19,6 +30,8 @@ pub(super) struct Network {
     pub(super) edge: Option<&'static str>,
     pub(super) round_trip_ms: u32,
     pub(super) loses_packets: bool,
+    pub(super) version: Option<&'static str>,
+    pub(super) link: Link,
 }
 
 impl Network {
@@ -28,6 +41,8 @@ impl Network {
             edge: None,
             round_trip_ms: 40,
             loses_packets: false,
+            version: None,
+            link: Link::Up,
         }
     }
 
@@ -48,6 +63,7 @@ pub(super) struct Prober {
     checked_at: Ms,
     requested_at: Ms,
     unsent: Vec<Attempt>,
+    pub(super) backlog: Vec<(Seen, AddressReport)>,
 }
 
 impl Prober {
@@ -79,6 +95,10 @@ impl Prober {
             outcome: error.map_or(Outcome::Ok, failure),
             edge: Some(network.edge.map_or(address.to_string(), str::to_owned)),
             confirms,
+            server: network.version.map(|version| ServerInfo {
+                name: "shop".into(),
+                version: version.into(),
+            }),
             ..Seen::default()
         };
         let report = AddressReport {

@@ -1,111 +1,28 @@
-//! Joins evaluators, the tracker and the outbox in virtual time, with probes every minute.
+//! Joins evaluators, the tracker and the outbox in virtual time, by default with probes every minute.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use api_types::incidents::{Incident, IncidentDeploy};
-use api_types::member_facts::MonitorEdit;
-use assessment::internal::{Credential, access};
-use incident::internal::{Engine, Known};
-use incident::{MINUTE, MonitorInfo, Ms, Write};
-use model::MonitorOptions;
+use api_types::incidents::Incident;
+use incident::Write;
+use incident::internal::Engine;
 use resource::{Resource, ResourceSet};
 use serde_json::{from_value, json};
 use verdict::internal::{ProbeResult, finding_list, handle_result};
-use verdict::{Evaluator, Mesh, Policy, SelfTest, Transition, Witness};
+use verdict::{Mesh, SelfTest, Transition};
 
-use super::agent::{Network, Prober};
-use crate::internal::{
-    AgentState, Diagnosis, Facts, Findings, Logins, MonitorState, NetworkState, Pager, PeerPath,
-    Tracker,
-};
-use crate::tests::{Answer, START};
+use super::agent::{Link, Network, Prober};
+use super::fleet::{Fleet, info};
+use crate::internal::{AgentState, Facts, Findings, NetworkState, Pager, PeerPath, Tracker};
+use crate::tests::START;
 
 /// Returns a number below 100 that depends only on `input`.
 pub(super) fn roll(input: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     input.hash(&mut hasher);
     hasher.finish() % 100
-}
-
-/// The monitors `m0`, `m1` and so on, each under its own domain.
-pub(super) struct Fleet {
-    /// Named `REGION-PROVIDER`.
-    agents: &'static [&'static str],
-    evaluators: BTreeMap<String, Evaluator>,
-    pub(super) options: MonitorOptions,
-    pub(super) credential: Credential,
-    pub(super) logins: Logins,
-    pub(super) edit: Option<MonitorEdit>,
-    /// The transitions of a single monitor with a credential, newest first.
-    past: Vec<Transition>,
-    /// The start of each successful probe.
-    successes: Vec<Ms>,
-    pub(super) now: Ms,
-}
-
-fn info(name: &str) -> MonitorInfo {
-    MonitorInfo {
-        hosting: format!("{name}.example"),
-        ..MonitorInfo::default()
-    }
-}
-
-impl Facts<()> for Fleet {
-    fn now(&self) -> Ms {
-        self.now
-    }
-    fn state(&self, name: &str) -> Option<MonitorState> {
-        Some(MonitorState {
-            generation: 0,
-            is_paused: false,
-            verdict: self.evaluators.get(name)?.standing().verdict,
-        })
-    }
-    fn has_slo(&self, _: &str) -> bool {
-        false
-    }
-    fn location(&self, agent: &str) -> Option<(String, String)> {
-        agent
-            .split_once('-')
-            .map(|(region, provider)| (region.into(), provider.into()))
-    }
-    fn monitor_count(&self, _: &str) -> Option<usize> {
-        Some(self.evaluators.len())
-    }
-    fn options(&self, _: &str) -> MonitorOptions {
-        self.options.clone()
-    }
-    async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
-        Ok(Some(info(name)))
-    }
-    async fn latest_deploy(&self, _: &str, _: Ms) -> Answer<IncidentDeploy> {
-        Ok(None)
-    }
-    async fn obstacles(&self, _: &str) -> Answer<String> {
-        Ok(None)
-    }
-    async fn latest_transition(&self, _: &str) -> Answer<Transition> {
-        Ok(self.past.first().cloned())
-    }
-    fn latest_edit(&self, _: &str, _: RangeInclusive<Ms>) -> Option<MonitorEdit> {
-        self.edit.clone()
-    }
-    async fn has_succeeded(&self, _: &str, period: Range<Ms>) -> bool {
-        self.successes.iter().any(|at| period.contains(at))
-    }
-    async fn diagnose(&self, name: &str, transition: &Transition, _: Known) -> Answer<Diagnosis> {
-        Ok(Some(Diagnosis {
-            monitor: info(name),
-            access: access(transition, &self.past, self.credential.clone(), false),
-            cause: None,
-            issuer: None,
-            era: None,
-        }))
-    }
 }
 
 /// Returns the network for a monitor, an agent and a second. Faults begin at second 0.
@@ -117,6 +34,8 @@ pub(super) struct World {
     pub(super) fleet: Fleet,
     plan: Plan,
     seed: u64,
+    /// The time between an agent's probes, in seconds.
+    interval: u64,
     second: i64,
     mesh: Mesh,
     probers: BTreeMap<(usize, usize), Prober>,
@@ -136,6 +55,14 @@ fn run(future: impl Future<Output = Result<(), ()>>) {
     assert_eq!(polled, Poll::Ready(Ok(())));
 }
 
+fn self_test() -> SelfTest {
+    SelfTest {
+        asked: 0b111,
+        answered: 0b111,
+        ..SelfTest::default()
+    }
+}
+
 impl World {
     pub(super) fn new(
         agents: &'static [&'static str],
@@ -143,32 +70,6 @@ impl World {
         seed: u64,
         plan: impl Fn(usize, usize, i64) -> Network + 'static,
     ) -> Self {
-        let mut fleet = Fleet {
-            agents,
-            evaluators: BTreeMap::new(),
-            options: MonitorOptions::default(),
-            credential: Credential::Absent,
-            logins: Logins::default(),
-            edit: None,
-            past: Vec::new(),
-            successes: Vec::new(),
-            now: START,
-        };
-        let panel = Vec::from_iter(agents.iter().map(|agent| {
-            let (region, provider) = fleet.location(agent).unwrap();
-            Witness {
-                agent: (*agent).into(),
-                region,
-                provider,
-                ..Witness::default()
-            }
-        }));
-        for number in 0..monitors {
-            let mut evaluator = Evaluator::new(Policy::new(MINUTE, 10_000), START);
-            evaluator.assign(panel.clone(), START);
-            fleet.evaluators.insert(format!("m{number}"), evaluator);
-        }
-
         let mut resources = ResourceSet::default();
         let spec = json!({ "type": "slack", "url": "https://hooks.example.com/team" });
         let channel = Resource::new("team", from_value(spec).unwrap(), START);
@@ -176,9 +77,10 @@ impl World {
         let resources = Arc::new(resources);
 
         Self {
-            fleet,
+            fleet: Fleet::new(agents, monitors),
             plan: Box::new(plan),
             seed,
+            interval: 60,
             second: -WARM_UP,
             mesh: Mesh::default(),
             probers: BTreeMap::new(),
@@ -192,6 +94,14 @@ impl World {
         }
     }
 
+    pub(super) fn with_interval(mut self, seconds: u64) -> Self {
+        self.interval = seconds;
+        for evaluator in self.fleet.evaluators.values_mut() {
+            evaluator.handle_interval(seconds * 1000, START);
+        }
+        self
+    }
+
     pub(super) fn run_until(&mut self, second: i64) -> &mut Self {
         while self.second < second {
             self.second += 1;
@@ -200,7 +110,7 @@ impl World {
                 .handle_resources(Arc::clone(&self.resources), self.fleet.now);
 
             for (name, transition) in self.probe() {
-                if self.fleet.credential != Credential::Absent {
+                if self.fleet.evaluators.len() == 1 {
                     self.fleet.past.insert(0, transition.clone());
                 }
                 if name == "m0" {
@@ -231,20 +141,25 @@ impl World {
         self
     }
 
+    /// Sends the heartbeats that are due. Returns whether the health of an agent has changed.
+    fn update_mesh(&mut self) -> bool {
+        let now = self.fleet.now;
+        for (index, agent) in self.fleet.agents.iter().enumerate() {
+            if self.second % 15 == 0 && (self.plan)(0, index, self.second).link == Link::Up {
+                self.mesh.handle_heartbeat(agent, now, self_test(), now);
+            }
+        }
+        self.mesh.handle_timeout(now);
+        std::iter::from_fn(|| self.mesh.poll_change()).count() > 0
+    }
+
     fn probe(&mut self) -> Vec<(String, Transition)> {
         let now = self.fleet.now;
-        let test = SelfTest {
-            asked: 0b111,
-            answered: 0b111,
-            ..SelfTest::default()
-        };
-        for agent in self.fleet.agents.iter().filter(|_| self.second % 15 == 0) {
-            self.mesh.handle_heartbeat(agent, now, test, now);
-        }
+        let has_mesh_changed = self.update_mesh();
 
         let mut transitions = Vec::new();
         for (monitor, (name, evaluator)) in self.fleet.evaluators.iter_mut().enumerate() {
-            if evaluator.poll_timeout() <= now {
+            if has_mesh_changed || evaluator.poll_timeout() <= now {
                 evaluator.handle_timeout(&self.mesh, now);
             }
             let asks = Vec::from_iter(std::iter::from_fn(|| evaluator.poll_ask()));
@@ -255,27 +170,35 @@ impl World {
 
                 let slot =
                     self.seed * 17 + (monitor * 23 + index * 60 / self.fleet.agents.len()) as u64;
-                let is_scheduled = now / 1000 % 60 == slot % 60;
-                if !is_scheduled && asks.iter().all(|ask| ask.agent != *agent) {
+                let is_scheduled = now / 1000 % self.interval == slot % self.interval;
+                let is_asked = asks.iter().any(|ask| ask.agent == *agent);
+                if is_scheduled && network.link != Link::Dead
+                    || is_asked && network.link == Link::Up
+                {
+                    let result = prober.probe(&network, (!is_scheduled).then_some(false), now);
+                    prober.backlog.push(result);
+                }
+                if network.link != Link::Up {
                     continue;
                 }
 
-                let (seen, addresses) =
-                    prober.probe(&network, (!is_scheduled).then_some(false), now);
-                let result = ProbeResult {
-                    agent,
-                    seen: &seen,
-                    http_status: None,
-                    addresses,
-                    timing: Some(network.timing()),
-                    is_replayed: false,
-                };
-                handle_result(evaluator, &mut self.mesh, result, now);
-                if seen.outcome.reason().is_some() {
-                    let attested = self.mesh.attest(agent, &test, now);
-                    evaluator.handle_attestation(agent, seen.seq, attested, &self.mesh, now);
-                } else {
-                    self.fleet.successes.push(now);
+                for (seen, addresses) in prober.backlog.drain(..) {
+                    let result = ProbeResult {
+                        agent,
+                        seen: &seen,
+                        http_status: None,
+                        addresses,
+                        timing: Some(network.timing()),
+                        is_replayed: false,
+                    };
+                    self.mesh.handle_heard(agent, now);
+                    handle_result(evaluator, &mut self.mesh, result, now);
+                    if seen.outcome.reason().is_some() {
+                        let attested = self.mesh.attest(agent, &self_test(), now);
+                        evaluator.handle_attestation(agent, seen.seq, attested, &self.mesh, now);
+                    } else {
+                        self.fleet.successes.push(seen.began);
+                    }
                 }
             }
             transitions.extend(std::iter::from_fn(|| {
@@ -307,6 +230,11 @@ impl World {
                 hosting: info(name).hosting,
             };
             findings.inputs.network.insert(name.clone(), state);
+            let list = self.fleet.tool_list.clone();
+            findings
+                .inputs
+                .contracts
+                .extend(list.map(|list| (name.clone(), list)));
         }
 
         run(self.tracker.handle_scan(&self.fleet, findings));
@@ -316,13 +244,21 @@ impl World {
     fn notify(&mut self) {
         let now = self.fleet.now;
         let mut changed = Vec::new();
-        for write in self.tracker.engine.take_writes() {
-            if let Write::Header { header, .. } = write
-                && let Some(record) = self.tracker.engine.record(header.id)
+        let engine = &mut self.tracker.engine;
+        let current = engine
+            .records()
+            .map(|record| (record.header.id, record.clone()));
+        self.fleet.stored.extend(current);
+        for write in engine.take_writes() {
+            // The engine has evicted an incident that is final.
+            if let Write::Header { header, is_changed } = write
+                && let Some(record) = engine
+                    .record(header.id)
+                    .or(self.fleet.stored.get(&header.id))
             {
                 let detail = record.render_detail(|_| true);
                 self.incidents.insert(header.id, detail.incident.clone());
-                changed.push((header.id, Some(detail)));
+                changed.extend(is_changed.then_some((header.id, Some(detail))));
             }
         }
         self.pager

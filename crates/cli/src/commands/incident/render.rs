@@ -97,6 +97,31 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         &format!("{title}  {state}{muted}"),
     );
     out += &super::failures::all(detail);
+    out += &facts(detail);
+    if incident.members.len() > 1 {
+        out += &format!("\n{}", members(&incident.members));
+    }
+    // `Notified` sums up the deliveries, which would hide the notes and changes.
+    let mut changes = api_types::internal::with_note_numbers(&incident.timeline);
+    changes.retain(|(_, it)| it.event != TimelineEvent::Delivery);
+    let entries = Vec::from_iter(changes.into_iter().map(|(number, it)| {
+        let mut row = entry(it);
+        if let ([.., text], Some(number)) = (&mut row, number) {
+            *text += &format!(" (note {number})");
+        }
+        row
+    }));
+    out += &format!("\n{}", columns(&entries));
+    if incident.timeline_dropped > 0 {
+        let dropped = incident.timeline_dropped;
+        out += &format!("({dropped} entries from the middle of the timeline were dropped)\n");
+    }
+    out
+}
+
+/// Returns the labelled lines below an incident's failures.
+fn facts(detail: &IncidentDetail) -> String {
+    let incident = &detail.incident;
     let distinct = |field: fn(&IncidentMember) -> Option<&String>| {
         let values: BTreeSet<_> = incident.members.iter().filter_map(field).collect();
         let values: Vec<_> = values
@@ -117,28 +142,16 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         ("Owner", distinct(|member| member.owner.as_ref())),
         ("Runbook", distinct(|member| member.runbook.as_ref())),
     ];
-    for (mut label, value) in facts {
+    let course = api_types::internal::course(incident, &detail.facts, seconds);
+    let course = course
+        .into_iter()
+        .map(|(label, line)| (label, prose(&line)));
+
+    let mut out = String::new();
+    for (mut label, value) in facts.into_iter().chain(course) {
         for line in value.lines() {
-            out += &wrap::labelled(&format!("{:<10}", std::mem::take(&mut label)), line);
+            out += &wrap::labelled(&format!("{:<9} ", std::mem::take(&mut label)), line);
         }
-    }
-    if incident.members.len() > 1 {
-        out += &format!("\n{}", members(&incident.members));
-    }
-    // `Notified` sums up the deliveries, which would hide the notes and changes.
-    let mut changes = api_types::internal::with_note_numbers(&incident.timeline);
-    changes.retain(|(_, it)| it.event != TimelineEvent::Delivery);
-    let entries = Vec::from_iter(changes.into_iter().map(|(number, it)| {
-        let mut row = entry(it);
-        if let ([.., text], Some(number)) = (&mut row, number) {
-            *text += &format!(" (note {number})");
-        }
-        row
-    }));
-    out += &format!("\n{}", columns(&entries));
-    if incident.timeline_dropped > 0 {
-        let dropped = incident.timeline_dropped;
-        out += &format!("({dropped} entries from the middle of the timeline were dropped)\n");
     }
     out
 }

@@ -69,12 +69,17 @@ impl Entry {
     fn notes(&self) -> String {
         let mut notes = findings::note(&self.status);
         notes.extend(self.status.suspected_since.map(|_| " (failure suspected)"));
-        notes.extend(
-            self.status
-                .contract_drift
-                .as_ref()
-                .map(|_| " (tools changed)"),
-        );
+        if let Some(rollout) = &self.status.rollout {
+            notes += &format!(" (behind in {})", join(&rollout.behind, ", "));
+        }
+        let mut lists = self
+            .status
+            .contract_drift
+            .iter()
+            .flat_map(|drift| &drift.surfaces);
+        if lists.any(|list| !list.pinned && !self.status.is_behind(list)) {
+            notes += " (tools changed)";
+        }
         notes
     }
 

@@ -134,8 +134,9 @@ impl Contract {
     /// Turns an `ok` outcome into `degraded` if the agent sees a tool change whose class is listed
     /// in the monitor's `degrade_on`, or a list that violates its requirements.
     pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
-        let is_changed =
-            self.is_drifting() && self.standing.is_changed(agent, &self.spec.degrade_on);
+        let is_changed = self.is_drifting()
+            && self.standing.is_changed(agent, &self.spec.degrade_on)
+            && !contract::internal::is_behind(&self.standing, agent);
         if outcome == Outcome::Ok && (is_changed || self.is_rejected(agent)) {
             return Outcome::Degraded {
                 checks: vec![CheckId::ContractBaseline],

@@ -22,6 +22,7 @@ pub(crate) struct MonitorView {
     pub(crate) verdict: CurrentVerdict,
     pub(crate) share: Option<Share>,
     pub(crate) place: Option<String>,
+    pub(crate) rollout: Option<verdict::internal::Rollout>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) addresses: Vec<AddressView>,
     pub(crate) suspicion: Option<Suspicion>,
@@ -194,6 +195,7 @@ impl MonitorStates {
         let panel = evaluator.panel();
         let view = MonitorView {
             place: verdict::internal::current_place(evaluator),
+            rollout: verdict::internal::rollout(evaluator, &state.mesh, at),
             verdict: if is_brief {
                 evaluator.standing().clone()
             } else {

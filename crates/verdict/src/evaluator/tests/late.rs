@@ -1,7 +1,7 @@
 //! The agents upload a backlog, because the coordinator could not be reached from 60 s on.
 
 use super::*;
-use crate::internal::is_past_outage;
+use crate::internal::{is_past_outage, late_successes};
 
 /// Returns a world in which each agent has uploaded its backlog at its time in `returns`, and the
 /// transitions since the loss of contact.
@@ -81,5 +81,41 @@ fn brief_failures_and_those_of_an_agent_are_no_past_outage() {
     ] {
         let is_reported = |it: &Transition| is_fault(it) || is_past_outage(it);
         assert!(!log.iter().any(is_reported), "{log:#?}");
+    }
+}
+
+#[test]
+fn late_successes_disprove_an_outage_once_even_after_a_restart() {
+    for has_restarted in [false, true] {
+        let mut world = World::new(2, |agent, now| match (agent, now / SECOND) {
+            (0, 60..) => Behavior::Dead,
+            (1, 70..200) => Behavior::Hangs,
+            _ => Behavior::Healthy,
+        });
+        world.run(300 * SECOND);
+        assert_eq!(world.pages(), 1);
+        if has_restarted {
+            let panel = world.evaluator.panel().witnesses().to_vec();
+            let past = Vec::from_iter(world.log.iter().rev().cloned());
+            world.evaluator = Evaluator::new(policy(), world.now);
+            world.evaluator.assign(panel, world.now);
+            world.evaluator.end_replay(&past, world.now);
+        }
+
+        for began in (60..300).step_by(10).map(|second| second * SECOND) {
+            let seen = Seen {
+                began,
+                seq: began,
+                ..Seen::default()
+            };
+            world.events.push((world.now, 0, Event::Outcome(seen)));
+        }
+        world.run(600 * SECOND);
+
+        let agents = world
+            .log
+            .iter()
+            .flat_map(|change| late_successes(&change.evidence));
+        assert_eq!(Vec::from_iter(agents), ["agent-0"], "{:#?}", world.log);
     }
 }

@@ -227,6 +227,34 @@ fn reports_a_stuck_rollout() {
     assert_eq!(world.verdicts().last(), Some(&UP));
 }
 
+#[test]
+fn a_stuck_rollout_keeps_its_verdict_and_its_order_across_a_restart() {
+    let mut world = World::new(3, |_, _| Behavior::Healthy);
+    world.server = |agent, now| {
+        let is_updated = agent < 2 && now > 60 * SECOND;
+        Some(ServerInfo {
+            name: "docs".to_owned(),
+            version: if is_updated { "1.10" } else { "1.9" }.to_owned(),
+        })
+    };
+    world.run(1100 * SECOND);
+
+    let panel = world.evaluator.panel().witnesses().to_vec();
+    let past = Vec::from_iter(world.log.iter().rev().cloned());
+    world.evaluator = Evaluator::new(policy(), world.now);
+    world.evaluator.assign(panel, world.now);
+    world.evaluator.end_replay(&past, world.now);
+    world.run(1400 * SECOND);
+
+    let is_stuck = |change: &Transition| change.reason.as_deref() == Some("mixed_rollout");
+    assert!(world.log[1..].iter().all(is_stuck), "{:#?}", world.log);
+    let rollout = crate::internal::rollout(&world.evaluator, &world.mesh, world.now).unwrap();
+    assert_eq!(
+        (rollout.earlier_versions, rollout.version),
+        (vec!["1.9".into()], "1.10".into())
+    );
+}
+
 /// A server that returns a huge name and a new version every time is not reported and uses bounded
 /// memory.
 #[test]

@@ -26,7 +26,7 @@ pub(super) fn refine(view: &View, proposal: Proposal, memory: &Memory) -> Option
     if proposal.verdict == Verdict::Outage
         && view.current.verdict != Verdict::Outage
         && is_rotating(view, &used)
-        && !is_beyond_chance(view, memory)
+        && !is_beyond_chance(view, &proposal, memory)
     {
         return Some(blame(&used, proposal));
     }
@@ -113,13 +113,16 @@ fn is_rotating(view: &View, used: &[&AddressResults]) -> bool {
             .any(|other| is_in_rotation(other) && !is_displaced(other))
 }
 
-/// Returns whether several resolvers have led every probe to a failure for too long. A single resolver
+/// Returns whether several resolvers have led their agents to a failure for too long. A single resolver
 /// often keeps one order for that time.
-fn is_beyond_chance(view: &View, memory: &Memory) -> bool {
-    let has_lasted = memory
-        .unserved
-        .since()
-        .is_some_and(|since| view.now >= since + MAX_DISAGREEMENT);
+fn is_beyond_chance(view: &View, proposal: &Proposal, memory: &Memory) -> bool {
+    let is_long_ago = |since: Ms| view.now >= since + MAX_DISAGREEMENT;
+    let is_stuck = view.set_of(|index| {
+        let vote = &view.ballots.votes(index)[0];
+        vote.observation.is_fail() && is_long_ago(vote.first_fail())
+    });
+    let has_lasted =
+        memory.unserved.since().is_some_and(is_long_ago) || proposal.failing & !is_stuck == 0;
     has_lasted && view.panel.independent(view.available()) > 1
 }
 

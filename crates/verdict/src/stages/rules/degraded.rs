@@ -98,7 +98,15 @@ pub(super) fn is_widespread(view: &View, tally: &Tally, set: Set) -> bool {
 
 /// Several versions have been responding for longer than a rollout takes.
 pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Proposal> {
-    let versions = view.server_versions.stuck_versions(view.now)?;
+    let is_known = view.current.has_cause(Some(Cause::MixedRollout));
+    let versions = view
+        .server_versions
+        .stuck_versions(view.ballots, is_known, view.now);
+    // After a restart, the agent that gets the other version may not have reported yet.
+    let is_awaited = is_known
+        && view.awaits_results()
+        && view.ballots.iter().any(|ballot| ballot.server_version == 0);
+    let versions = versions.or_else(|| is_awaited.then(|| view.current.scope.clone())?)?;
     let mut proposal =
         Proposal::new(Verdict::Degraded, RuleId::Unnoticed).with_reason(Cause::MixedRollout);
     proposal.scope = Some(Scope::Listed(versions));

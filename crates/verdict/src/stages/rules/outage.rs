@@ -2,6 +2,7 @@
 
 use model::verdict::Verdict;
 
+use super::majority::failing_majority;
 use super::rate_limit::limited;
 use super::share::{
     fails_between_challenges, has_outage_evidence, has_withheld_success, is_recovery_proven,
@@ -94,7 +95,9 @@ fn by_quorum(view: &View, tally: &Tally) -> Option<Proposal> {
             {
                 return outage_proposal(view, level_index, level);
             }
-            if let Some(down) = masked_outage(view, level_index, level) {
+            if let Some(down) = masked_outage(view, level_index, level)
+                .or_else(|| failing_majority(view, level_index, tally))
+            {
                 let level = with_failing(view, level_index, level, down);
                 return outage_proposal(view, level_index, &level);
             }
@@ -356,7 +359,9 @@ pub(crate) fn ongoing_outage(view: &View, tally: &Tally, memory: &Memory) -> Opt
     };
     let has_timed_out = oks > 0 && view.now.saturating_sub(memory.outage.confirmed_at) > timeout;
     let is_proven = is_recovery_proven(view, level_index, tally);
-    if ((has_recovered || has_timed_out) && is_proven) || is_limited || has_expired {
+    let is_disproved = oks > 0 && memory.disproof.is_complete();
+    if ((has_recovered || has_timed_out) && is_proven) || is_limited || has_expired || is_disproved
+    {
         return None;
     }
     Some(continued_proposal(view, level_index, failing))

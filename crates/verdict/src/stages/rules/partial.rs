@@ -88,10 +88,9 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Proposal
     if !is_regional && !is_partial {
         return None;
     }
-    // If only the agents served by certain edges fail, and they do get a TCP
-    // connection, the fault is the target's.
+    // If only the agents served by certain edges fail, and those edges answer, the fault is the target's.
     let edge = view.edges.explanation(persistent, others, faults);
-    let edge = edge.filter(|_| has_enough_successes && is_above_tcp(view, level_index, persistent));
+    let edge = edge.filter(|_| is_answered(view, level_index, persistent));
     if edge.is_none() && may_be_chance(view, level_index, tally) {
         return None;
     }
@@ -105,10 +104,10 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Proposal
     Some(proposal)
 }
 
-/// Returns whether the most common failure in `set` is something other than a DNS or TCP
-/// connection error.
-fn is_above_tcp(view: &View, level: usize, set: Set) -> bool {
-    use model::Reason::{DnsNxdomain, DnsTimeout, TcpRefused, TcpTimeout};
+/// Returns whether the most common failure in `set` is an answer from an address. A refused
+/// connection is one.
+fn is_answered(view: &View, level: usize, set: Set) -> bool {
+    use model::Reason::{DnsNxdomain, DnsTimeout, TcpTimeout};
     let cause = common_error(view, level, set);
-    cause.is_some_and(|it| !matches!(it.1, TcpTimeout | TcpRefused | DnsTimeout | DnsNxdomain))
+    cause.is_some_and(|(_, reason)| !matches!(reason, TcpTimeout | DnsTimeout | DnsNxdomain))
 }

@@ -3,6 +3,7 @@
 use model::Reason;
 use model::verdict::{Fault, Verdict};
 
+use super::majority::is_most;
 use super::outage::outvotes;
 use super::{Memory, Proposal};
 use crate::Ms;
@@ -14,7 +15,7 @@ use crate::witness::Set;
 
 /// How long after an agent's first error another must still get the usual answer. An outage does not
 /// reach all agents at the same moment.
-const MIN_OVERLAP: Ms = 5000;
+pub(super) const MIN_OVERLAP: Ms = 5000;
 /// Successes in a row that rule out a target which refuses all agents at random.
 const STEADY_SUCCESSES: u16 = 5;
 /// Replaces that time for a rate limit, which hits agents in turns if they share it.
@@ -59,6 +60,9 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
                     Some(time) if is_denied => time,
                     Some(_) | None => vote(other).began(),
                 };
+                // An agent that has gone silent can add nothing to its last answer.
+                let is_last_answer = is_denied && is_silent(view, other);
+                let overlap = if is_last_answer { 0 } else { overlap };
                 let other = vote(other);
                 let is_steady = gets_further
                     && verdict != Verdict::AuthWalled
@@ -73,7 +77,7 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
             });
         let is_own_fault = if own.observation.is_fail() {
             // An agent whose tool call fails has reached the server.
-            at == 0 && verdict == Verdict::Regional
+            at == 0 && verdict == Verdict::Regional && !do_most_fail(view, tally)
         } else {
             verdict != Verdict::RateLimited
                 && !outvotes(view, (level.denied | level.limited) & !served, served)
@@ -84,6 +88,19 @@ pub(crate) fn newly_singled_out(view: &View, tally: &Tally) -> Vec<(usize, usize
         .members(suspects & tally.eligible)
         .filter_map(check)
         .collect()
+}
+
+/// Returns whether so many agents fail that the last of them must remain witnesses for an outage.
+fn do_most_fail(view: &View, tally: &Tally) -> bool {
+    let is_failing = view.set_of(|index| view.ballots.votes(index)[0].observation.is_fail());
+    let failing = tally.levels[0].persistent & is_failing;
+    let [failing, agents] =
+        [failing, failing | tally.eligible].map(|set| set.count_ones() as usize);
+    view.witnesses.blocked != 0 && is_most(failing, agents)
+}
+
+fn is_silent(view: &View, index: usize) -> bool {
+    view.mesh.fault(&view.panel.witnesses()[index].agent) == Some(Fault::Silent)
 }
 
 /// Returns the agents that are not singled out, and have no fault other than silence.

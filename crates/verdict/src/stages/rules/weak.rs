@@ -134,11 +134,14 @@ fn weak_proposal(view: &View, level_index: usize, live: Set, tally: &Tally) -> O
     let began = view.panel.members(failing);
     let began = began.map(|(index, _)| vote(index).first_fail()).max()?;
     let is_attested = level.attested & failing != 0 || is_denial;
+    // A refusal that met only one agent stays aimed at that agent.
+    let is_local_denial = is_denial && view.current.verdict == Verdict::Regional;
     let mut missing = view.panel.members(view.panel.all() & !live);
     let is_opposed = missing.any(|(index, witness)| {
         let fault = view.mesh.fault(&witness.agent);
-        let has_reached = recent_success(view, index, level_index, is_denial)
-            .is_some_and(|time| time > began + view.policy.span);
+        let has_reached = recent_success(view, index, level_index, is_denial).is_some_and(|time| {
+            time > began + view.policy.span || is_local_denial && time >= began
+        });
         // An agent that pauses for a rate limit, or has only just left, was refused in another way.
         let own = vote(index);
         let is_witness =

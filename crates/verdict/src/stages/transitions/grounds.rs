@@ -5,6 +5,7 @@ use model::verdict::{Fault, Flag, Verdict};
 
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, SINGLED_OUT};
+use crate::rollout::Rollout;
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
 use crate::stages::rules::share::failing_share;
@@ -125,6 +126,49 @@ fn present_evidence(view: &View, memory: &Memory) -> Option<Evidence> {
     Some(evidence)
 }
 
+/// Returns the agents that are known to reach the target. A success from before a fault shows nothing
+/// about that fault, because its agent may have failed with the target.
+pub(super) fn reaching(view: &View, proposal: &Proposal, tally: &Tally) -> Set {
+    let level = &tally.levels[proposal.level];
+    let ok = level.ok & !proposal.failing;
+    if proposal.failing == 0 || view.policy.rule.is_some() {
+        return ok;
+    }
+
+    match proposal.verdict {
+        Verdict::Up | Verdict::Degraded | Verdict::RateLimited | Verdict::Maintenance => ok,
+        Verdict::Regional | Verdict::Partial => ok & level.ok_since,
+        // The investigation can be that of an older regional fault.
+        Verdict::Outage | Verdict::AuthWalled | Verdict::Unknown => {
+            let began = |index: usize| view.ballots.votes(index)[proposal.level].began();
+            let failing = view.panel.members(proposal.failing);
+            let latest = failing.map(|(index, _)| began(index)).max().unwrap_or(0);
+            let first = latest.saturating_sub(span(view, proposal.failing, level));
+            ok & level.ok_since & view.set_of(|index| began(index) >= first)
+        }
+    }
+}
+
+/// Returns what a verdict adds to its explanations: measurements, or the part of the target at fault.
+pub(super) fn findings(view: &View, proposal: &Proposal, tally: &Tally) -> Option<String> {
+    if proposal.is_about_paths() {
+        Some(path::describe(view))
+    } else if proposal.reason == Some(Cause::Latency) {
+        degraded::describe_latency(view, tally)
+    } else if proposal.reason == Some(Cause::MixedRollout) {
+        let behind = Rollout::of(view)?.behind.join(", ");
+        Some(format!("An earlier version still runs in {behind}"))
+    } else if proposal.verdict == Verdict::Outage {
+        let level = &tally.levels[proposal.level];
+        let failing = proposal.failing | level.persistent & view.witnesses.blocked;
+        let steady = reaching(view, proposal, tally) & level.ok_steady;
+        let faults = view.panel.independent(failing);
+        Some(view.edges.explanation(failing, steady, faults)?.label())
+    } else {
+        None
+    }
+}
+
 pub(crate) fn evidence(
     view: &View,
     proposal: &Proposal,
@@ -132,7 +176,7 @@ pub(crate) fn evidence(
     memory: &Memory,
 ) -> Evidence {
     let level = &tally.levels[proposal.level];
-    let reach = level.ok & !proposal.failing;
+    let reach = reaching(view, proposal, tally);
     let ttl = view.policy.ttl();
     let witness = |(index, witness): (usize, &Witness)| {
         let votes = view.ballots.votes(index);
@@ -143,30 +187,27 @@ pub(crate) fn evidence(
         Said::new(witness, vote.observation.error(), vote.began(), in_a_row)
     };
     let silent = view.panel.all() & !tally.eligible & !(proposal.failing & view.witnesses.blocked);
-    let silent = view.panel.members(silent).map(|(index, witness)| {
-        let fault = view.mesh.fault(&witness.agent).map(Fault::as_str);
-        let ballot = &view.ballots[index];
-        let why = fault.unwrap_or(match ballot.has_reported {
-            false => "no_result",
-            true if view.witnesses.blocked >> index & 1 == 1 => SINGLED_OUT,
-            true if ballot.is_abstaining => "agent_fault",
-            true => "stale",
+    let outdated = level.ok & !proposal.failing & !reach;
+    let silent = view
+        .panel
+        .members(silent | outdated)
+        .map(|(index, witness)| {
+            let fault = view.mesh.fault(&witness.agent).map(Fault::as_str);
+            let ballot = &view.ballots[index];
+            let why = fault.unwrap_or(match ballot.has_reported {
+                false => "no_result",
+                true if view.witnesses.blocked >> index & 1 == 1 => SINGLED_OUT,
+                true if ballot.is_abstaining => "agent_fault",
+                true => "stale",
+            });
+            Abstains {
+                agent: witness.agent.clone(),
+                why: why.to_owned(),
+            }
         });
-        Abstains {
-            agent: witness.agent.clone(),
-            why: why.to_owned(),
-        }
-    });
     let name = |(_, witness): (usize, &Witness)| witness.agent.clone();
     let explanations = view.panel.explanations(proposal.failing);
     let explanation = told(&explanations).filter(|it| !it.is_empty());
-    let figures = if proposal.is_about_paths() {
-        Some(path::describe(view))
-    } else if proposal.reason == Some(Cause::Latency) {
-        degraded::describe_latency(view, tally)
-    } else {
-        None
-    };
     let mut evidence = Evidence {
         decided_by: None,
         rule: proposal.rule.label().to_owned(),
@@ -181,7 +222,10 @@ pub(crate) fn evidence(
         ok: view.panel.members(reach).map(name).collect(),
         abstaining: silent.collect(),
         span_ms: span(view, proposal.failing, level),
-        explanations: explanation.into_iter().chain(figures).collect(),
+        explanations: explanation
+            .into_iter()
+            .chain(findings(view, proposal, tally))
+            .collect(),
         ttl_ms: ttl,
         rhythm_ms: proposal.period,
         group: memory

@@ -11,26 +11,15 @@ use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::classify;
 use crate::stages::view::View;
 use crate::transition::Said;
-use crate::types::SPAN;
+use crate::transition::lateness::{is_late, is_past_outage};
 use crate::{Attested, Evidence, Ms, Seen, Transition};
 
-/// A result is late if it arrives this long after its probe ended. Only then can a backlog hold
-/// enough failures for a verdict.
-const MAX_DELAY: Ms = SPAN;
 /// How long a late failure postpones the evaluation.
 const BACKLOG_WAIT: Ms = 2000;
 /// How long a run of late failures waits for those of other agents.
 const RUN_MEMORY: Ms = 600_000;
 /// A run needs three failures, or two that are this far apart.
 const LONG_RUN: Ms = 30_000;
-
-/// Returns whether a transition reports an outage that had ended before its results arrived. Its
-/// `since` is then the end of that outage.
-#[must_use]
-pub fn is_past_outage(transition: &Transition) -> bool {
-    transition.verdict == Verdict::Up
-        && Cause::of(transition.reason.as_deref()) == Some(Cause::PastOutage)
-}
 
 /// Consecutive failures of one agent, of which the first arrived late.
 #[derive(Debug)]
@@ -158,7 +147,7 @@ impl Late {
     /// the next evaluation, earlier. Returns `true` if the agent's failures so far must be discarded.
     pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, next: &mut Ms) -> bool {
         let now = view.now;
-        let is_late = now > seen.began.saturating_add(seen.took) + MAX_DELAY;
+        let is_late = is_late(seen, now);
         let is_late_error = is_late && matches!(seen.outcome, Outcome::Failed(_));
         if self.backlog.is_none() && !is_late_error {
             return false;

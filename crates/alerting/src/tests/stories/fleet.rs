@@ -1,0 +1,137 @@
+//! The monitors of a story, as the tracker sees them.
+
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
+
+use api_types::incidents::IncidentDeploy;
+use api_types::member_facts::MonitorEdit;
+use api_types::rollout::Rollout;
+use assessment::internal::{Credential, access, rollout_of};
+use incident::internal::Known;
+use incident::{MINUTE, MonitorInfo, Ms, Record};
+use model::MonitorOptions;
+use verdict::internal::rollout;
+use verdict::{Evaluator, Mesh, Policy, Transition, Witness};
+
+use crate::internal::{Diagnosis, Facts, Logins, MonitorState, ToolList};
+use crate::tests::{Answer, START};
+
+/// The monitors `m0`, `m1` and so on, each under its own domain.
+pub(super) struct Fleet {
+    /// Named `REGION-PROVIDER`.
+    pub(super) agents: &'static [&'static str],
+    pub(super) evaluators: BTreeMap<String, Evaluator>,
+    pub(super) options: MonitorOptions,
+    pub(super) credential: Credential,
+    pub(super) logins: Logins,
+    pub(super) edit: Option<MonitorEdit>,
+    /// The transitions of a single monitor, newest first.
+    pub(super) past: Vec<Transition>,
+    /// The start of each successful probe.
+    pub(super) successes: Vec<Ms>,
+    pub(super) stored: BTreeMap<u64, Record>,
+    pub(super) tool_list: Option<ToolList>,
+    pub(super) now: Ms,
+}
+
+impl Fleet {
+    pub(super) fn new(agents: &'static [&'static str], monitors: usize) -> Self {
+        let mut fleet = Self {
+            agents,
+            evaluators: BTreeMap::new(),
+            options: MonitorOptions::default(),
+            credential: Credential::Absent,
+            logins: Logins::default(),
+            edit: None,
+            past: Vec::new(),
+            successes: Vec::new(),
+            stored: BTreeMap::new(),
+            tool_list: None,
+            now: START,
+        };
+        let panel = Vec::from_iter(agents.iter().map(|agent| {
+            let (region, provider) = fleet.location(agent).unwrap();
+            Witness {
+                agent: (*agent).into(),
+                region,
+                provider,
+                ..Witness::default()
+            }
+        }));
+        for number in 0..monitors {
+            let mut evaluator = Evaluator::new(Policy::new(MINUTE, 10_000), START);
+            evaluator.assign(panel.clone(), START);
+            fleet.evaluators.insert(format!("m{number}"), evaluator);
+        }
+        fleet
+    }
+}
+
+pub(super) fn info(name: &str) -> MonitorInfo {
+    MonitorInfo {
+        hosting: format!("{name}.example"),
+        ..MonitorInfo::default()
+    }
+}
+
+impl Facts<()> for Fleet {
+    fn now(&self) -> Ms {
+        self.now
+    }
+    fn state(&self, name: &str) -> Option<MonitorState> {
+        Some(MonitorState {
+            generation: 0,
+            is_paused: false,
+            verdict: self.evaluators.get(name)?.standing().verdict,
+        })
+    }
+    fn has_slo(&self, _: &str) -> bool {
+        false
+    }
+    fn location(&self, agent: &str) -> Option<(String, String)> {
+        agent
+            .split_once('-')
+            .map(|(region, provider)| (region.into(), provider.into()))
+    }
+    fn monitor_count(&self, _: &str) -> Option<usize> {
+        Some(self.evaluators.len())
+    }
+    fn options(&self, _: &str) -> MonitorOptions {
+        self.options.clone()
+    }
+    async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
+        Ok(Some(info(name)))
+    }
+    async fn latest_deploy(&self, _: &str, _: Ms) -> Answer<IncidentDeploy> {
+        Ok(None)
+    }
+    async fn obstacles(&self, _: &str) -> Answer<String> {
+        Ok(None)
+    }
+    async fn latest_transition(&self, _: &str) -> Answer<Transition> {
+        Ok(self.past.first().cloned())
+    }
+    fn latest_edit(&self, _: &str, _: RangeInclusive<Ms>) -> Option<MonitorEdit> {
+        self.edit.clone()
+    }
+    async fn has_succeeded(&self, _: &str, period: Range<Ms>) -> bool {
+        self.successes.iter().any(|at| period.contains(at))
+    }
+    async fn rollout(&self, name: &str) -> Option<Rollout> {
+        let found = rollout(&self.evaluators[name], &Mesh::default(), self.now)?;
+        Some(rollout_of(found, |at| at))
+    }
+    async fn latest_outage(&self, name: &str) -> Answer<Record> {
+        let mut stored = self.stored.values().rev();
+        Ok(stored.find(|record| record.reports_outage(name)).cloned())
+    }
+    async fn diagnose(&self, name: &str, transition: &Transition, _: Known) -> Answer<Diagnosis> {
+        Ok(Some(Diagnosis {
+            monitor: info(name),
+            access: access(transition, &self.past, self.credential.clone(), false),
+            cause: None,
+            issuer: None,
+            era: None,
+        }))
+    }
+}

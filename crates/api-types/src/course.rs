@@ -1,0 +1,58 @@
+//! Describes what an incident's start and end leave out.
+
+use model::internal::long_duration;
+
+use crate::Time;
+use crate::incidents::Incident;
+use crate::member_facts::{FactsByMonitor, MemberFacts};
+
+/// A lesser problem that preceded a worse one by less than this was only its first sign.
+const MIN_LEAD_SECONDS: i64 = 60;
+
+/// Returns labelled lines about the member that an incident describes: a correction by late results,
+/// its episodes, and a lesser problem before them. `clock` formats a time.
+pub fn course(
+    incident: &Incident,
+    facts: &FactsByMonitor,
+    clock: impl Fn(Time) -> String,
+) -> Vec<(&'static str, String)> {
+    let Some((monitor, facts)) = MemberFacts::of_lead(incident, facts) else {
+        return Vec::new();
+    };
+    let member = incident
+        .members
+        .iter()
+        .find(|member| member.monitor == *monitor);
+    let until = member.and_then(|member| member.until);
+
+    let mut lines = Vec::new();
+    if !facts.reached_by.is_empty() {
+        let agents = facts.reached_by.join(", ");
+        let text = format!(
+            "this was not an outage. Late results show that {agents} reached the server throughout"
+        );
+        lines.push(("Correction", text));
+    }
+    if let Some(episodes) = facts.episodes {
+        let (count, since) = (episodes.count, clock(episodes.since));
+        let total = long_duration(episodes.total_seconds.cast_signed());
+        let text = match until {
+            Some(until) => format!(
+                "{count} between {since} and {}, {total} in all",
+                clock(until)
+            ),
+            None => format!("{count} since {since}"),
+        };
+        lines.push(("Episodes", text));
+    }
+    if let Some(since) = facts.lesser_since
+        && until.is_some()
+        && incident.since.0.duration_since(since.0).as_secs() >= MIN_LEAD_SECONDS
+    {
+        lines.push((
+            "Earlier",
+            format!("a lesser problem since {}", clock(since)),
+        ));
+    }
+    lines
+}

@@ -1,0 +1,195 @@
+//! The next step. It follows from the error, and the place of the fault says where to start.
+
+use api_types::incidents::{Incident, IncidentKind};
+use assessment::internal::{
+    Area, Assessment, Cause, EVERYWHERE, Part, Symptom, address_symptom, names, regional_sides,
+    sides,
+};
+use model::Reason;
+use model::internal::{login, next_step};
+use model::verdict::Verdict;
+
+use super::{Problem, assess};
+use crate::context::is_about_path;
+
+/// What else can cause a timeout.
+const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
+                          the monitor's step_timeout to 60s and total_timeout to 90s.";
+/// The first step when only some regions or providers fail.
+const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
+                        CDN or replica that serves the failing regions.";
+const ONE_AGENT: &str = "Other agents in its region succeed, so check the address that this agent's DNS \
+                         resolver returns, its own network, and any firewall rule for its address.";
+const ONE_PROVIDER: &str = "The server works from other providers, so check the route from this provider, \
+                            and any firewall rule for its address ranges.";
+const MTU: &str =
+    "The failing agents can connect, so the path may drop only large packets: check its MTU.";
+const CACHED: &str = "The agents that still succeed may have cached an earlier answer.";
+const SOME_REFUSED: &str =
+    "Other agents are admitted, so look for a rule about the failing agents' addresses.";
+const OTHER_ADDRESS: &str = "The server works from elsewhere, so start with the address or CDN location \
+                             that DNS gives the failing agents.";
+/// The first step when only some regions or providers are slow or lose packets.
+const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
+                    replica that serves the affected agents.";
+const EVERY_PATH: &str =
+    "Check the server's uplink, and the network status of its hosting provider or CDN.";
+const ONLY_PATH: &str = "Check the uplinks of the server and of the agent. An agent at another provider would tell them apart.";
+const AGENT_NETWORK: &str =
+    "Check the uplink of the agent's host, and the network status of its provider.";
+/// The first step when the server blocks every agent that reports.
+const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
+                       other agents with: parallax agents list";
+
+impl Problem<'_> {
+    /// Returns what to do first.
+    pub(in crate::message) fn next_step(&self) -> String {
+        let incident = self.incident;
+        let monitor = self.failure.map(|it| &it.monitor);
+        let monitor = monitor
+            .or(incident.monitors.first())
+            .map_or("NAME", |it| it);
+        if let Some(rollout) = &self.facts.rollout {
+            let regions = names(&rollout.behind, "regions");
+            return format!(
+                "Finish the rollout in {regions}, and clear any cache that serves the earlier release."
+            );
+        }
+        if incident.kind == IncidentKind::Contract {
+            return format!(
+                "If the change is not intended, roll the server back. If it is, approve it on the \
+                 incident's page. To see all of it: parallax contract diff {monitor}"
+            );
+        }
+        if is_about_path(incident) {
+            return format!(
+                "{} To compare the regions: parallax status {monitor}",
+                self.path_step()
+            );
+        }
+        let assessment = assess(incident, &self.facts);
+        if let Some(monitor) = self.ended_login {
+            let url = self.facts.login_url.as_deref().unwrap_or("URL");
+            return format!(
+                "Log in again on the monitor's page, or run: parallax auth login {url} --monitor {monitor}"
+            );
+        }
+        if assessment.cause == Cause::AgentsBlocked {
+            return BLOCKED.to_owned();
+        }
+        if assessment.cause == Cause::Addresses {
+            let step = address_step(incident);
+            return format!("{step} To list the addresses: parallax status {monitor}");
+        }
+        self.failure_steps(&assessment, monitor)
+    }
+
+    /// Returns the recent changes to check, and the advice for the probes' error.
+    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> String {
+        let incident = self.incident;
+        let mut steps = Vec::new();
+        let deploy = incident.deploy.as_ref();
+        let is_expiry = incident.kind == IncidentKind::Expiry;
+        if let Some(deploy) = deploy.filter(|it| it.at <= incident.since && !is_expiry) {
+            let version = deploy.version.as_deref().unwrap_or_default();
+            let name = format!("{} {version}", deploy.kind);
+            let name = name.trim_end();
+            steps.push(format!(
+                "Suspect the {name} first, and undo it if in doubt."
+            ));
+        }
+        if self.facts.edit.is_some() {
+            steps.push("Check the edit of the monitor.".to_owned());
+        }
+        let code = self.reason.map(Reason::as_str);
+        let advice = code.or(incident.reason.as_deref()).and_then(next_step);
+        if let Some(place) = self.local_place() {
+            steps.extend(
+                local_steps(self.reason, advice, &place)
+                    .into_iter()
+                    .flatten()
+                    .map(str::to_owned),
+            );
+        } else if assessment.part == Part::Login {
+            steps.push(login::NEXT_STEP.to_owned());
+        } else {
+            steps.extend(advice.map(str::to_owned));
+            if self.reason == Some(Reason::HttpTimeoutHeaders) {
+                steps.push(COLD_START.to_owned());
+            } else if incident.kind == IncidentKind::Slo {
+                steps.push(format!("Look for timeouts among them. {COLD_START}"));
+            }
+        }
+        if self.reason.is_some() {
+            steps.push(format!("To try it now: parallax monitor probe {monitor}"));
+        }
+        steps.join(" ")
+    }
+
+    /// Returns the first step for slow or lossy paths.
+    fn path_step(&self) -> &'static str {
+        let incident = self.incident;
+        if assess(incident, &self.facts).cause == Cause::AgentNetwork {
+            AGENT_NETWORK
+        } else if incident.scope.as_deref() != Some(EVERYWHERE) {
+            PATH
+        } else if incident
+            .evidence
+            .as_ref()
+            .is_some_and(|it| it.independent_failing == 1)
+        {
+            ONLY_PATH
+        } else {
+            EVERY_PATH
+        }
+    }
+
+    /// Returns the place of the fault, if the server works from other places.
+    fn local_place(&self) -> Option<Vec<Area>> {
+        let evidence = self.incident.evidence.as_ref()?;
+        // If failures strike at random, the agents that happen to succeed mean nothing.
+        let is_steady_outage = evidence.verdict == Verdict::Outage && self.facts.probes.is_none();
+        let sides =
+            regional_sides(self.incident).or_else(|| is_steady_outage.then(|| sides(evidence)))?;
+        (evidence.verdict == Verdict::Regional || !sides.unaffected.is_empty())
+            .then(|| sides.place())
+    }
+}
+
+/// Returns the steps for an error that only the agents in `place` get. `advice` is the error's own.
+fn local_steps(
+    reason: Option<Reason>,
+    advice: Option<&'static str>,
+    place: &[Area],
+) -> [Option<&'static str>; 2] {
+    use Reason as R;
+
+    let path = Some(match place {
+        [Area::Agent(_)] => ONE_AGENT,
+        [Area::Provider(_)] => ONE_PROVIDER,
+        _ => REGIONAL,
+    });
+    match reason {
+        // The usual advice for silence is about the server, which works.
+        None | Some(R::TcpTimeout | R::TcpUnreachable) => [path, None],
+        Some(R::TlsTimeout | R::HttpTimeoutHeaders | R::HttpTimeoutBody | R::McpSseStalled) => {
+            [path, Some(MTU)]
+        }
+        Some(R::DnsNxdomain | R::DnsNoData | R::DnsTimeout | R::DnsServfail) => {
+            [advice, Some(CACHED)]
+        }
+        Some(reason) if reason.class() == model::Class::Refused => [advice, Some(SOME_REFUSED)],
+        Some(_) => [advice, Some(OTHER_ADDRESS)],
+    }
+}
+
+/// Returns the first step for a problem of the server's addresses.
+fn address_step(incident: &Incident) -> &'static str {
+    match address_symptom(incident.reason.as_deref()) {
+        Some(Symptom::NoIpv4) => "Add an A record with a public address.",
+        Some(Symptom::PrivateAddress) => "Remove the private address from public DNS.",
+        _ => {
+            "Check the server, load balancer and firewall behind each failing address, or correct its DNS record."
+        }
+    }
+}
