@@ -345,9 +345,9 @@ test-unity:
 # --- Generated files
 
 generate: build tools
-	PARALLAX_ACCEPT_CONFIGURATION=1 PARALLAX_ACCEPT_OPENAPI=1 PARALLAX_ACCEPT_METRICS=1 \
+	PARALLAX_ACCEPT_CONFIGURATION=1 PARALLAX_ACCEPT_OPENAPI=1 PARALLAX_ACCEPT_METRICS=1 PARALLAX_ACCEPT_MESSAGES=1 \
 	  $(cargo) nextest run --locked $(ALL) --cargo-profile $(PROFILE) --test-threads 1 \
-	  -E 'test(/^(reference|api::openapi|metrics::reference)::/)'
+	  -E 'test(/^(reference|api::openapi|metrics::reference|tests::stories::catalogue)::/)'
 	$(cargo) run --locked --profile $(PROFILE) --package generate-dashboards
 
 # Records the reports of real probes, then renders them.

@@ -152,11 +152,10 @@ async fn a_stopped_server_opens_and_resolves_once_on_every_channel() {
     }
     let mail = receivers.mailpit.messages().await[0]["Text"].to_string();
     for part in [
-        "Next step: Nothing is listening on the port",
-        "independent witnesses",
+        "Next step: Check that the server is running",
+        "From: ",
         // The agents have no canaries.
-        "This is weak evidence",
-        "no deploy in the preceding 30 minutes",
+        "Weak evidence: ",
         "Owner: Docs team",
         "Runbook: https://wiki.example.com/docs",
         "Details: https://mesh.example.com/",

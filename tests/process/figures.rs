@@ -1,5 +1,7 @@
 //! The API, the CLI, the web UI, status pages and messages report the same figures for an outage.
 
+mod present;
+
 use std::net::SocketAddr;
 
 use jiff::Timestamp;
@@ -188,10 +190,7 @@ async fn an_outage_has_the_same_figures_on_every_surface() {
     rig.until_status(|status| status["witnesses"]["ok"][2].is_string())
         .await;
     surfaces
-        .assert_shows(
-            MONITOR_PAGE,
-            r#"Witnesses OK</dt><dd class="value">3 of 3<"#,
-        )
+        .assert_shows(MONITOR_PAGE, r#"Agents OK</dt><dd class="value">3 of 3<"#)
         .await;
 
     server.script(|script| script.status = Some(500));
@@ -215,7 +214,7 @@ async fn an_outage_has_the_same_figures_on_every_surface() {
     let lasted = format!("after {})", long_duration(seconds));
     for (body, expected) in [
         (&alert, &clock),
-        (&resolution, &clock),
+        (&resolution, &end.strftime("ended %T UTC").to_string()),
         (&resolution, &lasted),
     ] {
         assert!(body.contains(expected), "no `{expected}` in {body}");

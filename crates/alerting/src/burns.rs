@@ -44,7 +44,12 @@ impl SloAlerts {
         self.firing.extend(burns.map(|burn| SloAlert {
             slo: name.to_owned(),
             monitors: burn.monitors.clone(),
-            summary: summary(name, objective, series, &burn.alert, now),
+            summary: summary(
+                name,
+                objective.percent,
+                objective.window(series, now / 1000).budget_remaining,
+                &burn.alert,
+            ),
             alert: burn.alert.clone(),
         }));
         for monitor in found.unrecovered {
@@ -55,15 +60,14 @@ impl SloAlerts {
     }
 }
 
-fn summary(
+/// `remaining` is the share of the budget that is left.
+pub(crate) fn summary(
     name: &str,
-    objective: Objective,
-    series: &Series,
+    percent: f64,
+    remaining: Option<f64>,
     alert: &BurnAlert,
-    now: Ms,
 ) -> String {
-    let figures = objective.window(series, now / 1000);
-    let budget = match figures.budget_remaining {
+    let budget = match remaining {
         Some(left) if left > 0.0 => format!("{:.0}% of the budget is left", left * 100.0),
         Some(_) | None => "The budget is spent".to_owned(),
     };
@@ -73,8 +77,8 @@ fn summary(
         ""
     };
     format!(
-        "SLO {name} ({}%) is spending its error budget {:.1} times as fast as allowed over {}, and \
+        "SLO {name} ({percent}%) is spending its error budget {:.1} times as fast as allowed over {}, and \
          {:.1} times over {}. {budget}.{caveat}",
-        objective.percent, alert.long_rate, alert.long_window, alert.short_rate, alert.short_window,
+        alert.long_rate, alert.long_window, alert.short_rate, alert.short_window,
     )
 }

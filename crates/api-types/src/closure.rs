@@ -35,6 +35,20 @@ pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     has_ended_without_recovery(incident, &FactsByMonitor::new())
 }
 
+/// Returns when the last member recovered, if the incident is open only until that has lasted.
+#[must_use]
+pub fn recovered_at(incident: &Incident) -> Option<Time> {
+    let has = |state| incident.members.iter().any(|member| member.state == state);
+    let is_waiting =
+        has(MemberState::Recovered) && !has(MemberState::Failing) && !has(MemberState::Muted);
+    let latest = incident
+        .members
+        .iter()
+        .filter_map(|member| member.until)
+        .max();
+    latest.filter(|_| is_waiting && !incident.is_resolved())
+}
+
 /// Returns when a resolved incident's problem ended. The resolution follows a recovery by a minute or more.
 #[must_use]
 pub fn ended_at(incident: &Incident) -> Option<Time> {

@@ -30,6 +30,9 @@ pub struct IncidentDetail {
     /// The latest traceroutes of the monitor in `evidence` during its problem. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<crate::status::TraceComparison>,
+    /// When the incident resolves unless the problem returns. Present only while it is open and no member fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closes_at: Option<Time>,
     /// Present if the incident is marked as a false alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub false_alarm: Option<FalseAlarm>,
@@ -84,6 +87,7 @@ impl From<Incident> for IncidentDetail {
             gitops: Vec::new(),
             place: None,
             trace: None,
+            closes_at: None,
             false_alarm: None,
             facts: BTreeMap::new(),
             hidden_deliveries: None,

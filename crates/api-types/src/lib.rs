@@ -59,6 +59,7 @@ mod observed;
 mod past_status;
 pub mod peers;
 mod phases;
+mod plain_terms;
 mod probe_depth;
 pub mod probes;
 mod problem;
@@ -90,7 +91,7 @@ pub mod internal {
     pub use crate::aliases::AliasKind;
     pub use crate::closure::{
         ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
-        is_ended_by_edit,
+        is_ended_by_edit, recovered_at,
     };
     pub use crate::course::course;
     pub use crate::csv::csv_text;
@@ -109,11 +110,12 @@ pub mod internal {
         AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
     };
     pub use crate::phases::{ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases};
+    pub use crate::plain_terms::plain_terms;
     pub use crate::probe_depth::{makes_calls, only_checks};
     pub use crate::reviews::ReviewedContract;
     pub use crate::server_version::version_change;
     pub use crate::silent_agents::SilentAgents;
-    pub use crate::status_detail::{FailedProbe, FailingShare, StatusDetail};
+    pub use crate::status_detail::{FailedProbe, FailingShare, SlowRegion, StatusDetail};
     pub use crate::step_time::StepTime;
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
     pub use crate::uptime_report::{

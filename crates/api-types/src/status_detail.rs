@@ -44,6 +44,15 @@ pub struct StatusDetail {
     /// The agents' latest probes that failed, by agent. Absent if there are none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_probes: BTreeMap<String, Lenient<FailedProbe>>,
+    /// What the check that degrades an agent's latest probe has found, by agent. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_checks: BTreeMap<String, String>,
+    /// The regions in which probes are slower than usual, by name. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slow_regions: BTreeMap<String, SlowRegion>,
+    /// Whether the verdict is `degraded` because of a warning that the monitor ignores. Absent if it is not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ignored: bool,
     /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
     #[serde(default)]
     pub network_findings: Vec<NetworkFinding>,
@@ -82,6 +91,15 @@ pub struct FailingShare {
     /// The HTTP status of those failures, if it was a redirect or an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_status: Option<u16>,
+}
+
+/// The duration of a probe in a slow region, for its slowest agent.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SlowRegion {
+    /// That of the latest probe, in milliseconds.
+    pub current_ms: f64,
+    /// That before the slowdown, in milliseconds.
+    pub usual_ms: f64,
 }
 
 /// How a probe failed.

@@ -1,5 +1,6 @@
 //! When an episode starts, and whether its end is a recovery.
 
+use model::verdict::Verdict;
 use verdict::internal::{Cause, RuleId, follows_edit};
 use verdict::{Ms, Transition};
 
@@ -88,5 +89,10 @@ pub fn first_failure(transition: &Transition) -> Ms {
     } else {
         transition.since
     };
-    first.map_or(transition.since, |first| first.min(start))
+    let without_failures = if transition.verdict == Verdict::Degraded {
+        start
+    } else {
+        transition.since
+    };
+    first.map_or(without_failures, |first| first.min(start))
 }

@@ -237,6 +237,19 @@ impl Incidents {
         Ok(incident)
     }
 
+    /// Returns when each of these incidents resolves, if it is recovering.
+    pub(crate) async fn closings(
+        &self,
+        incidents: &[Incident],
+    ) -> Result<std::collections::BTreeMap<u64, api_types::Time>, StoreError> {
+        self.read(|engine| {
+            let ids = incidents.iter().map(|incident| incident.id);
+            ids.filter_map(|id| Some((id, engine.record(id)?.closes_at()?)))
+                .collect()
+        })
+        .await
+    }
+
     /// Copies the current state of an incident's deploy, which controllers keep updating.
     async fn add_gitops_state(&self, incident: &mut Incident) -> Result<(), StoreError> {
         if let Some(named) = &mut incident.deploy

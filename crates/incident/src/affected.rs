@@ -92,6 +92,20 @@ impl Engine {
         leads.collect()
     }
 
+    /// Returns the other monitors that satisfy `is_wanted`, in incidents of at most `max_members`.
+    pub fn affected_followers(
+        &self,
+        max_members: usize,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Vec<Affected> {
+        let small = records(self).filter(|record| record.members.len() <= max_members);
+        let members = small.flat_map(|record| {
+            let wanted = record.named_members().filter(|(name, _)| is_wanted(name));
+            wanted.map(move |(name, member)| describe(record, name, member))
+        });
+        members.filter(|affected| !affected.is_lead).collect()
+    }
+
     /// Returns the active, unmuted, critical members of unresolved incidents, and each unresolved
     /// critical incident that has no members. A snoozed incident counts as resolved until it reopens.
     #[must_use]

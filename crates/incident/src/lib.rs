@@ -24,6 +24,7 @@ mod member;
 mod observation;
 mod perspective;
 mod record;
+mod recovery;
 mod released;
 mod render;
 mod topic;

@@ -37,6 +37,7 @@ impl Record {
         let perspective = Perspective::new(self, &is_visible);
         let mut detail = IncidentDetail::from(self.render_from(&perspective, &is_visible));
         detail.audiences = perspective.audiences();
+        detail.closes_at = self.closes_at();
 
         let visible = self.named_members().filter(|(name, _)| is_visible(name));
         detail.facts.extend(visible.filter_map(|(name, member)| {

@@ -13,6 +13,7 @@ use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
 
 use crate::ending::Ending;
+use crate::news::News;
 use crate::{DigestEntry, legacy};
 
 /// Maximum number of failures in a message.
@@ -34,6 +35,9 @@ pub(crate) struct Context {
     /// The facts about the members of an incident.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) facts: FactsByMonitor,
+    /// The members that an update adds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) news: Option<Box<News>>,
     /// Why an incident that is still open ends for this channel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) channel_ending: Option<Ending>,

@@ -29,8 +29,9 @@ pub fn set_unreadable_channels(
     outbox.unreadable = names;
 }
 
-/// Returns the message of a dispatch as plain text, with the facts that its notification lacks.
+/// Returns the message of a dispatch as plain text, in the words that its channel receives.
 #[must_use]
 pub fn plain_text(dispatch: &crate::outbox::Dispatch) -> String {
-    crate::message::Message::with(&dispatch.notification, &dispatch.context).plain(usize::MAX)
+    let (spec, notification) = (&dispatch.channel.spec, &dispatch.notification);
+    crate::message::Message::for_channel(spec, notification, &dispatch.context).plain(usize::MAX)
 }

@@ -21,6 +21,7 @@ mod ending;
 pub mod internal;
 mod legacy;
 mod message;
+mod news;
 mod notification;
 mod offline;
 pub mod outbox;

@@ -3,10 +3,12 @@
 //! The headline and each fact are one inert line of bounded length. A renderer must still escape
 //! its service's markup.
 
+mod heading;
 mod incident;
 mod other;
 mod place;
 mod problem;
+mod short;
 #[cfg(test)]
 mod tests;
 
@@ -15,8 +17,10 @@ use api_types::failures::IncidentFailure;
 use api_types::incidents::Incident;
 use api_types::member_facts::FactsByMonitor;
 use jiff::tz::TimeZone;
+use resource::ChannelSpec;
 use url::Url;
 
+use crate::capabilities::Capabilities;
 use crate::context::Context;
 use crate::notification::{Change, Event, Notification};
 use crate::text::{fit, inert};
@@ -84,23 +88,44 @@ impl Message {
         Self::with(notification, &Context::default())
     }
 
+    /// Returns the message with every fact.
     pub(crate) fn with(notification: &Notification, context: &Context) -> Self {
-        Self::build(notification, context, None)
+        Self::build(notification, context, incident::message)
+    }
+
+    /// Returns the message for a channel. It is short if people read the channel.
+    pub(crate) fn for_channel(
+        spec: &ChannelSpec,
+        notification: &Notification,
+        context: &Context,
+    ) -> Self {
+        if Capabilities::of(spec).gets_digests {
+            Self::build(notification, context, short::message)
+        } else {
+            Self::with(notification, context)
+        }
     }
 
     /// Returns the text for an incident's first message, which is edited to show the current state.
     pub(crate) fn current(notification: &Notification, context: &Context) -> Self {
-        let change = notification.event.incident().map(|(change, _)| change);
-        let is_open = change != Some(Change::Resolved);
-        Self::build(notification, context, is_open.then_some(Change::Opened))
+        Self::build(notification, context, |change, incident, context, now| {
+            let shown = if change == Change::Resolved {
+                change
+            } else {
+                Change::Opened
+            };
+            short::message(shown, incident, context, now)
+        })
     }
 
-    fn build(notification: &Notification, context: &Context, instead: Option<Change>) -> Self {
+    fn build(
+        notification: &Notification,
+        context: &Context,
+        describe: fn(Change, &Incident, &Context, Time) -> Self,
+    ) -> Self {
         let now = Time::from_unix_ms(notification.at_ms);
         let mut message = match &notification.event {
-            Event::Incident { change, incident } => {
-                incident::message(instead.unwrap_or(*change), incident, context, now)
-            }
+            Event::Incident { change, incident } => describe(*change, incident, context, now),
             Event::Digest { incidents, total } => other::digest(incidents, *total, context),
             Event::Deploy { deploy } if !context.earlier_deploys.is_empty() => {
                 other::deploy_digest(&context.earlier_deploys, deploy, context, now)

@@ -95,7 +95,7 @@ impl Sender {
             transport: Transport::new(self.dialer.clone(), self.proxy.clone(), &channel, now_ms),
             notification,
             context,
-            message: Message::with(notification, context),
+            message: Message::for_channel(spec, notification, context),
         };
         let outcome = match Box::pin(channels::send(&channel, &job, &mut state)).await {
             Ok(()) => descriptor(&channel).success(),

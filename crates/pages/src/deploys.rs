@@ -9,6 +9,7 @@ use api_types::incidents::Incident;
 use askama::Template;
 
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, decimal};
+use crate::incidents::Recovery;
 use crate::state::{State, Stateful as _, Tone, states};
 use crate::{Frame, Notice};
 
@@ -127,6 +128,10 @@ impl DeployPage<'_> {
             .iter()
             .filter(|gate| gate.deploy == Some(self.detail.deploy.id))
             .collect()
+    }
+
+    fn recovery(&self, incident: &Incident) -> Option<Recovery> {
+        Recovery::of(incident, None, self.frame.now)
     }
 
     fn own_incidents(&self) -> Vec<&Incident> {

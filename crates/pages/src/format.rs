@@ -225,7 +225,7 @@ pub(crate) trait Text {
     fn phrase(&self) -> String;
     /// Shows the parts between backticks as code.
     fn prose(&self) -> Prose;
-    /// Like [`Self::prose`], with plain words for the places that a verdict names.
+    /// Like [`Self::prose`], with plain words for places, witnesses and checks.
     fn explanation(&self) -> Prose;
 }
 
@@ -255,7 +255,7 @@ impl Text for str {
     }
 
     fn explanation(&self) -> Prose {
-        crate::wording::places(self).prose()
+        crate::wording::places(&api_types::internal::plain_terms(self)).prose()
     }
 
     fn prose(&self) -> Prose {

@@ -2,6 +2,8 @@
 
 mod headline;
 mod list;
+mod recovery;
+mod strips;
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,10 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentState, MemberState, TimelineEntry, TimelineEvent,
 };
-use api_types::internal::{EDIT_NOTE, differing_errors, facts_in, has_ended_without_recovery};
+use api_types::internal::{
+    EDIT_NOTE, StatusDetail, differing_errors, ended_at, facts_in, has_ended_without_recovery,
+    recovered_at,
+};
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use api_types::status::{Status, TraceComparison};
 use askama::Template;
@@ -27,6 +32,26 @@ use crate::paths::{Paths, is_regional};
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 pub use list::{IncidentFilters, IncidentsPage, IncidentsView};
+pub(crate) use recovery::Recovery;
+pub use strips::Surroundings;
+
+/// Returns the unresolved incidents in which a monitor fails, if its verdict does not show that.
+pub(crate) fn open_problems<'a>(
+    incidents: &'a [Incident],
+    status: &StatusDetail,
+) -> impl Iterator<Item = (&'a Incident, &'a IncidentMember)> {
+    let is_up = status.tone() == Tone::Up;
+    let open = incidents
+        .iter()
+        .filter(move |incident| is_up && !incident.is_resolved() && !incident.drill);
+    open.filter_map(|incident| {
+        let member = incident
+            .members
+            .iter()
+            .find(|member| member.monitor == status.monitor)?;
+        (member.state == MemberState::Failing).then_some((incident, member))
+    })
+}
 
 /// Returns what a delivery reports, such as `Incident opened`.
 fn event_name(delivery: &Delivery) -> String {
@@ -87,6 +112,10 @@ pub struct IncidentView<'a> {
     pub ended_logins: &'a [&'a str],
     /// A summary of the deliveries, if the reader may not see them.
     pub hidden_deliveries: Option<HiddenDeliveries>,
+    /// When the incident resolves, if it is recovering.
+    pub closes_at: Option<Time>,
+    /// The probes of the monitor that the evidence is about.
+    pub surroundings: Option<Surroundings<'a>>,
 }
 
 impl<'a> std::ops::Deref for IncidentView<'a> {
@@ -101,6 +130,17 @@ impl IncidentView<'_> {
     fn changed_contract(&self) -> Option<&Contract> {
         self.contract
             .filter(|contract| contract.drift.is_some() && !self.is_about_rollout())
+    }
+
+    fn recovery(&self) -> Option<Recovery> {
+        Recovery::of(self.incident, self.closes_at, self.frame.now)
+    }
+
+    /// Returns the chart of latency, if the problem is one that failed probes do not show.
+    fn latency_chart(&self) -> Option<crate::charts::Chart> {
+        let is_degraded =
+            self.incident.evidence.as_ref()?.verdict == model::verdict::Verdict::Degraded;
+        self.surroundings.filter(|_| is_degraded)?.latency_chart()
     }
 
     fn needs_login(&self, member: &IncidentMember) -> bool {
@@ -178,9 +218,8 @@ fn repeats_failure(
 
 impl IncidentPage<'_> {
     fn duration(&self) -> String {
-        self.incident
-            .since
-            .until(&api_types::internal::ended_at(self.incident).unwrap_or(self.frame.now))
+        let end = ended_at(self.incident).or_else(|| recovered_at(self.incident));
+        self.incident.since.until(&end.unwrap_or(self.frame.now))
     }
 
     /// Returns whether an automatic incident's problem continues, so that resolving it is a snooze.

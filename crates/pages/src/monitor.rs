@@ -7,6 +7,8 @@ mod phases;
 mod probes;
 mod tab;
 
+use std::collections::BTreeMap;
+
 use api_types::Time;
 use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
@@ -158,6 +160,8 @@ pub struct MonitorView<'a> {
     pub maintenance: &'a [MaintenancePeriod],
     /// The share of the period in which the monitor's state is known, in percent.
     pub observed_percent: Option<f64>,
+    /// When each recovering incident resolves, by its ID.
+    pub closings: &'a BTreeMap<u64, Time>,
     /// The latest and the usual routes.
     pub routes: Option<&'a Routes>,
 }
@@ -305,6 +309,19 @@ impl MonitorPage<'_> {
             .filter(|count| count.outcome != "missed")
             .map(|count| count.count)
             .sum()
+    }
+
+    /// Returns the number of refused probes, if there are any. Not all of them lower the probe success.
+    fn refused_count(&self) -> Option<u64> {
+        let refused = self.history.total.results.iter().filter(|count| {
+            let reason = count
+                .reason
+                .as_ref()
+                .and_then(|code| code.parse::<model::Reason>().ok());
+            count.outcome != "missed"
+                && reason.is_some_and(|reason| reason.class() == model::Class::Refused)
+        });
+        Some(refused.map(|count| count.count).sum()).filter(|sum| *sum > 0)
     }
 
     /// Returns the SLO with the least budget left.

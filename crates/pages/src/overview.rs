@@ -35,6 +35,7 @@ const GROUPS: [Option<Verdict>; 10] = [
     Some(Verdict::Maintenance),
     None,
 ];
+const DEGRADED: usize = 5;
 /// The groups before this index are problems.
 const UP: usize = 7;
 

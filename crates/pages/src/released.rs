@@ -47,6 +47,7 @@ pub(crate) fn monitor(page: &MonitorPage<'_>) -> askama::Result<String> {
         maintenance: &[],
         observed_percent: None,
         routes: None,
+        closings: &BTreeMap::new(),
         tab: None,
         period: Period::last(page.range.as_str(), page.frame.now).unwrap_or_default(),
         regions: &[],
@@ -76,6 +77,7 @@ pub(crate) fn overview(page: &OverviewPage<'_>) -> askama::Result<String> {
         selection: page.selection,
         rows: &rows,
         incidents: page.incidents,
+        closings: &BTreeMap::new(),
         agents: page.agents,
         silent_agents: None,
         done: None,
@@ -96,6 +98,8 @@ pub(crate) const fn incident<'a>(page: &IncidentPage<'a>) -> IncidentView<'a> {
         ignorable: const { &BTreeMap::new() },
         ended_logins: &[],
         hidden_deliveries: None,
+        closes_at: None,
+        surroundings: None,
     }
 }
 
@@ -103,6 +107,7 @@ pub(crate) fn incidents<'a>(page: &IncidentsPage<'a>) -> IncidentsView<'a> {
     IncidentsView {
         page: *page,
         false_alarms: &[],
+        closings: const { &BTreeMap::new() },
         filters: IncidentFilters::default(),
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use api_types::Lenient;
 use api_types::deliveries::{ChannelState, DeliveryState};
 use api_types::incidents::{Incident, IncidentSeverity, MemberState, WitnessState};
-use api_types::internal::is_closed_without_recovery;
+use api_types::internal::{StatusDetail, is_closed_without_recovery, recovered_at};
 use api_types::status::{RegionStatus, Status};
 use askama::Template;
 use askama::filters::HtmlSafe;
@@ -251,12 +251,33 @@ impl Stateful for Status {
     }
 }
 
+/// Returns the state of a region. One that has only the monitor's ignored problem is drawn as healthy.
+pub(crate) fn of_region(region: &RegionStatus, status: &StatusDetail) -> State {
+    if status.is_ignored && region.state == RegionState::Degraded {
+        Tone::Up.named("Ignored")
+    } else {
+        region.shown()
+    }
+}
+
+impl Stateful for StatusDetail {
+    fn shown(&self) -> State {
+        if self.is_ignored && !self.paused {
+            Tone::Up.named("Up, 1 ignored")
+        } else {
+            self.status.shown()
+        }
+    }
+}
+
 impl Stateful for Incident {
     fn shown(&self) -> State {
         if is_closed_without_recovery(self) {
             Tone::Paused.named("Closed")
         } else if self.is_resolved() {
             Tone::Up.named("Resolved")
+        } else if recovered_at(self).is_some() {
+            Tone::Unknown.named("Recovering")
         } else {
             self.severity.shown()
         }

@@ -56,7 +56,8 @@ pub mod internal {
     pub use crate::evaluator::changes::{handle_probe_edit, ignore_slowness};
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::findings::{
-        finding_list, network_findings, rollout, stop_address_checks, usual_round_trips,
+        finding_list, network_findings, rollout, slow_probes, stop_address_checks,
+        usual_round_trips,
     };
     pub use crate::evaluator::overdue::{overdue_evidence, unserved_since};
     pub use crate::evaluator::probe_result::{ProbeResult, handle_result, handle_slow_probe};

@@ -114,6 +114,16 @@ pub(super) fn about(change: Change, incident: Incident) -> Notification {
     notification(Event::Incident { change, incident })
 }
 
+/// What a person reads for [`opened`].
+pub(super) const OPENED_TEXT: &str = "CRITICAL: docs is down: HTTP 5xx from the server
+
+From: ap, eu and us, since 14:02:11 UTC
+Deploy: 1.5.0 by ci, 41 s earlier
+Owner: Docs team
+Incident: 42
+Runbook: https://wiki.example.com/docs
+Details: https://mesh.example.com/incidents/42";
+
 pub(super) fn opened() -> Notification {
     about(Change::Opened, outage())
 }

@@ -87,12 +87,7 @@ async fn slack_receives_untrusted_text_only_as_escaped_plain_text() {
     assert_eq!(body["mrkdwn"], false);
     let (links, blocks) = body["blocks"].as_array().unwrap().split_last().unwrap();
     for block in blocks {
-        let fields = block["fields"].as_array().into_iter().flatten();
-        assert!(
-            fields
-                .chain(block.get("text"))
-                .all(|it| it["type"] == "plain_text")
-        );
+        assert_eq!(block["text"]["type"], "plain_text");
     }
     let texts = json!([blocks, body["text"]]).to_string();
     assert!(texts.contains("&lt;!channel&gt;") && !texts.contains(['<', '>']));

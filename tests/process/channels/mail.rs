@@ -4,7 +4,9 @@ use notify::Change;
 use serde_json::{Value, json};
 
 use super::errors::class;
-use super::fixtures::{Channel, HOSTILE, about, filled_with, opened, outage, resolved};
+use super::fixtures::{
+    Channel, HOSTILE, OPENED_TEXT, about, filled_with, opened, outage, resolved,
+};
 use super::real::{Mailpit, Security, installed};
 
 fn trusting(mailpit: &Mailpit, spec: Value) -> Channel {
@@ -29,7 +31,7 @@ async fn mail_is_threaded_and_a_repeat_has_the_same_id() {
         };
         assert_eq!(first["Subject"], opened().headline());
         let text = first["Text"].as_str().unwrap().replace('\r', "");
-        assert_eq!(text.trim_end(), opened().text());
+        assert_eq!(text.trim_end(), OPENED_TEXT);
         assert_eq!(first["MessageID"], repeat["MessageID"]);
         assert_ne!(first["MessageID"], last["MessageID"]);
         let references = format!("References: <{}>", first["MessageID"].as_str().unwrap());

@@ -7,7 +7,7 @@ use testbed::receivers::{Receiver, Reply, Request, Service};
 
 use super::errors::class;
 use super::fixtures::{
-    Channel, HOSTILE, about, filled_with, opened, outage, resolved, test, until,
+    Channel, HOSTILE, OPENED_TEXT, about, filled_with, opened, outage, resolved, test, until,
 };
 use super::hostile::oversized;
 use super::real::{Alertmanager, Ntfy, installed};
@@ -24,7 +24,7 @@ async fn ntfy_shows_every_notification_as_a_message() {
     let count = notifications.len();
     let messages = until(30, async || ntfy.messages().await, |all| all.len() == count).await;
     assert_eq!(messages[0]["title"], opened().headline());
-    assert_eq!(messages[0]["message"], opened().text());
+    assert_eq!(messages[0]["message"], OPENED_TEXT);
     assert_eq!(messages[0]["priority"], 5);
     for (message, notification) in messages.iter().zip(&notifications) {
         let title = message["title"].as_str().unwrap().trim_end_matches('…');

@@ -1,6 +1,7 @@
 //! One fault is one story: few messages, the fault's own place, and its true duration.
 
 mod agent;
+mod catalogue;
 mod fleet;
 mod logins;
 mod regions;

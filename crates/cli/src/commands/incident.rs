@@ -95,7 +95,7 @@ struct List {
     /// Only these kinds, separated by commas: availability, contract, expiry, slo, mesh or manual
     #[arg(long, value_delimiter = ',')]
     kind: Vec<IncidentKind>,
-    /// Only incidents whose title, summary, monitors or timeline contain all these words
+    /// Only incidents whose title, summary, monitors, timeline or failing responses contain all these words
     #[arg(long, value_name = "WORDS")]
     search: Option<String>,
     /// Only incidents whose highest severity was this one: warning or critical

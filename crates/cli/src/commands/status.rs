@@ -4,6 +4,7 @@ mod findings;
 mod overview;
 mod past;
 mod phases;
+mod warnings;
 
 use std::time::Duration;
 
@@ -113,6 +114,9 @@ pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Erro
     let status: StatusDetail = fetch(api, monitor).await?.parse()?;
     let mut text = render_details(&status);
     if !status.paused {
+        for warning in warnings::of(&status, &warnings::open_incidents(api).await) {
+            text += &format!("\n{warning}\n");
+        }
         text += &findings::render(&status);
         text += &phases::render(&status);
     }
@@ -170,7 +174,11 @@ async fn all_monitors(args: &StatusArgs) -> Result<(String, bool), Error> {
         return Ok((output::pretty(&documents), is_empty));
     }
     let entries = list.into_iter().map(overview::Entry::parse);
-    let entries = entries.collect::<Result<Vec<_>, _>>()?;
+    let mut entries = entries.collect::<Result<Vec<_>, _>>()?;
+    let incidents = warnings::open_incidents(&args.api).await;
+    for entry in &mut entries {
+        entry.add_warnings(&incidents);
+    }
     Ok((overview::render(entries), is_empty))
 }
 

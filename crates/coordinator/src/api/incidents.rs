@@ -111,13 +111,17 @@ pub(super) async fn show(
     let is_visible = |name: &str| caller.allows(name);
     let found = incidents.get_with_facts(id, &is_visible).await?;
     let IncidentDetail {
-        incident, facts, ..
+        incident,
+        facts,
+        closes_at,
+        ..
     } = found.ok_or(ActionError::Unknown(id))?;
     caller.require(incident.monitors.iter().map(String::as_str))?;
     let monitors = caller.monitors.as_ref();
     let incident = incidents.with_deliveries(incident, monitors).await?;
     let mut detail = incidents.with_failures(incident).await?;
     detail.facts = facts;
+    detail.closes_at = closes_at;
     detail.hidden_deliveries = incidents.hidden_deliveries(id, monitors).await?;
     detail.false_alarm = incidents.false_alarm(&detail.incident).await?;
     let deploys = &state.features.deploys;

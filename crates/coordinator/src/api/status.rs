@@ -1,11 +1,12 @@
 //! The handler that returns a monitor's current status.
 
+mod ignored;
+
 use api_types::internal::{FailingShare, StatusDetail, ToolLatency};
 use api_types::maintenance::Maintenance;
-use api_types::network_findings::NetworkFinding;
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
 use api_types::{Lenient, Time};
-use assessment::internal::{Concern, Symptom, ahead_sentence, behind_headline};
+use assessment::internal::{ahead_sentence, behind_headline};
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
@@ -17,6 +18,8 @@ use store::Store as _;
 use verdict::internal::{Cause, PAUSED_EXPLANATION};
 use verdict::transition::{Share, sentence_with_share};
 
+use self::ignored::is_ignored;
+pub(super) use self::ignored::mark_ignored;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::warnings::{from_detail, texts};
@@ -109,9 +112,17 @@ pub(super) async fn build(
     let rollout = view.rollout();
     explanation.why += &notes(state, monitor, &view);
 
-    let failed_probes = view.failed_probes();
+    let (failed_probes, failed_checks) = (view.failed_probes(), view.failed_checks());
+    let is_ignored = is_ignored(state, monitor.id.as_str(), &view.verdict);
     let current = view.verdict;
-    let evidence = current.evidence;
+    let mut evidence = current.evidence;
+    let group = evidence.group.take().map(hosting_group);
+    let witnesses = witnesses(
+        evidence,
+        view.witnesses.len(),
+        view.independent,
+        view.quorum,
+    );
     let drift = view.contract.as_ref().and_then(contract::drift);
     let flags = present_flags(current.flags, monitor, view.quorum, drift.is_some());
     let wall = telemetry::clock::wall();
@@ -134,18 +145,8 @@ pub(super) async fn build(
         }),
         flags: lenient(flags),
         contract_drift: drift,
-        witnesses: Witnesses {
-            assigned: view.witnesses.len(),
-            independent: view.independent,
-            quorum: view.quorum,
-            independent_failing: evidence.independent_failing,
-            independent_ok: evidence.independent_ok,
-            failing: evidence.failing.into_iter().map(failing_agent).collect(),
-            ok: evidence.ok,
-            abstaining: convert::abstentions(evidence.abstaining),
-            explanations: evidence.explanations,
-        },
-        group: evidence.group.map(hosting_group),
+        witnesses,
+        group,
         load: state.scheduling.budgets.load(&monitor.id),
         credential: credentials.view(&monitor.id, wall),
         wall: credentials.auth_check(&monitor.id),
@@ -162,6 +163,9 @@ pub(super) async fn build(
         phases: view.phases,
         failing_share: view.share.map(failing_share),
         failed_probes,
+        failed_checks,
+        slow_regions: view.slow_regions,
+        is_ignored,
         place: view.place,
         rollout,
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
@@ -172,6 +176,25 @@ pub(super) async fn build(
         ignore_warnings: lenient(options.ignore_warnings),
         ignore_tools: options.ignore_tools,
     })
+}
+
+fn witnesses(
+    evidence: verdict::Evidence,
+    assigned: usize,
+    independent: u32,
+    quorum: u32,
+) -> Witnesses {
+    Witnesses {
+        assigned,
+        independent,
+        quorum,
+        independent_failing: evidence.independent_failing,
+        independent_ok: evidence.independent_ok,
+        failing: evidence.failing.into_iter().map(failing_agent).collect(),
+        ok: evidence.ok,
+        abstaining: convert::abstentions(evidence.abstaining),
+        explanations: evidence.explanations,
+    }
 }
 
 fn lenient<T>(values: impl IntoIterator<Item = T>) -> Vec<Lenient<T>> {
@@ -235,38 +258,6 @@ fn result_note(state: &AppState, monitor: &Monitor) -> String {
             .map(|error| format!(". The tool {}{mark}", error.sentence())),
     )
     .concat()
-}
-
-/// Marks the findings whose warning the monitor ignores. A critical one alerts regardless.
-pub(super) fn mark_ignored(
-    state: &AppState,
-    monitor: &str,
-    mut findings: Vec<NetworkFinding>,
-) -> Vec<NetworkFinding> {
-    let ignored = state
-        .scheduling
-        .assignments
-        .options
-        .get(monitor)
-        .ignore_warnings;
-    let is_critical = |symptom| {
-        let network = state
-            .monitors
-            .status
-            .summaries()
-            .get(monitor)?
-            .summary
-            .network?;
-        Some(network.findings.get(symptom)?.is_critical)
-    };
-
-    for finding in &mut findings {
-        finding.ignored = Symptom::parse(&finding.symptom).is_some_and(|symptom| {
-            let kind = Concern::Network(symptom).warning_kind();
-            kind.is_some_and(|kind| ignored.contains(&kind)) && is_critical(symptom) != Some(true)
-        });
-    }
-    findings
 }
 
 /// Adds the flags that can change without a transition.

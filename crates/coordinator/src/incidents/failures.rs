@@ -1,7 +1,7 @@
 //! Keeps examples of the failures behind each incident for as long as the incident is stored.
 //!
-//! Those of an incident's lead monitor are stored together with its transition, so that the first
-//! message has them. A background task adds those of the other monitors, and later ones.
+//! Those of an incident's lead monitor, and of the members of a small incident, are stored together with
+//! their transitions, so that the next message has them. A background task adds those of the other monitors, and later ones.
 
 mod kept;
 
@@ -96,6 +96,27 @@ impl Incidents {
         Ok(detail)
     }
 
+    /// Returns the words in the failures of the incident's monitors, which are those that its reader may see.
+    pub(super) async fn failure_texts(
+        &self,
+        incident: &Incident,
+    ) -> Result<Vec<String>, StoreError> {
+        let all = self.stored_failures(incident).await?.into_iter();
+        let texts = all.flat_map(|Kept { failure, .. }| {
+            let (headline, status) = (failure.headline(), failure.status().unwrap_or_default());
+            let request_id = failure.request_id.unwrap_or_default();
+            [
+                headline,
+                status,
+                request_id,
+                failure.excerpt,
+                failure.detail,
+                failure.body,
+            ]
+        });
+        Ok(texts.collect())
+    }
+
     /// Returns the failures of up to [`MAX_SOURCES`] of the incident's monitors, the lead's first.
     async fn stored_failures(&self, incident: &Incident) -> Result<Vec<Kept>, StoreError> {
         let lead = incident.evidence.as_ref().map(|it| &it.monitor);
@@ -118,16 +139,17 @@ impl Incidents {
         Ok(all)
     }
 
-    /// Adds to `transaction` the failures of the monitors that have a transition and lead an incident.
-    pub(super) async fn keep_lead_failures(
+    /// Adds to `transaction` the failures of the monitors that have a transition and that a message can quote.
+    pub(super) async fn keep_quoted_failures(
         &self,
         engine: &Engine,
         transitions: &[FeedTransition],
         mut transaction: Transaction,
     ) -> Result<Transaction, StoreError> {
         let names: BTreeSet<&str> = transitions.iter().map(|it| it.monitor.as_str()).collect();
-        let leads = engine.affected_leads(|name| names.contains(name));
-        for (affected, found) in self.recent_failures(&leads, FETCH_TIMEOUT).await {
+        let mut quoted = engine.affected_leads(|name| names.contains(name));
+        quoted.extend(engine.affected_followers(MAX_SOURCES, |name| names.contains(name)));
+        for (affected, found) in self.recent_failures(&quoted, FETCH_TIMEOUT).await {
             if let Some((_, row)) = self.updated_row(affected, found).await? {
                 let key = row_key(affected.incident, &affected.monitor);
                 transaction = FAILURES.put(transaction, key, &row)?;

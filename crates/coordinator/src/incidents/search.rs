@@ -18,30 +18,46 @@ const MAX_EXAMINED: usize = 2000;
 /// Conditions on an incident's content. The default matches all.
 #[derive(Debug, Default)]
 pub(crate) struct Search {
-    /// In lower case. Each must occur in the title, the summary, a monitor's name or the timeline.
+    /// In lower case. Each must occur in the title, the summary, a monitor's name, the timeline or a failure.
     pub(crate) words: Vec<String>,
     /// The highest severity that the incident has had.
     pub(crate) severity: Option<IncidentSeverity>,
 }
 
-impl Search {
-    fn matches(&self, incident: &Incident) -> bool {
+fn has_word<'a>(texts: impl IntoIterator<Item = &'a String>, word: &str) -> bool {
+    texts
+        .into_iter()
+        .any(|text| text.to_lowercase().contains(word))
+}
+
+impl Incidents {
+    async fn matches(&self, search: &Search, incident: &Incident) -> Result<bool, StoreError> {
+        if search
+            .severity
+            .is_some_and(|severity| severity != highest_severity(incident))
+        {
+            return Ok(false);
+        }
+
         let timeline = incident.timeline.iter().map(|entry| &entry.text);
         let texts = [&incident.title, &incident.summary]
             .into_iter()
             .chain(&incident.monitors)
             .chain(timeline);
-
-        self.severity
-            .is_none_or(|severity| severity == highest_severity(incident))
-            && self
+        let missing = Vec::from_iter(
+            search
                 .words
                 .iter()
-                .all(|word| texts.clone().any(|text| text.to_lowercase().contains(word)))
-    }
-}
+                .filter(|word| !has_word(texts.clone(), word)),
+        );
+        if missing.is_empty() {
+            return Ok(true);
+        }
 
-impl Incidents {
+        let responses = self.failure_texts(incident).await?;
+        Ok(missing.iter().all(|word| has_word(&responses, word)))
+    }
+
     /// Like [`Self::page`], with further conditions. They see only what the reader may see.
     pub(crate) async fn search(
         &self,
@@ -54,7 +70,11 @@ impl Incidents {
         let mut examined = 0;
         loop {
             let (page, next) = self.page(&filter, is_visible).await?;
-            found.extend(page.into_iter().filter(|incident| search.matches(incident)));
+            for incident in page {
+                if self.matches(search, &incident).await? {
+                    found.push(incident);
+                }
+            }
             examined += filter.limit;
 
             if found.len() > limit {

@@ -40,7 +40,7 @@ impl BatchConsumer for Consumer {
             let (name, transition) = (entry.monitor.as_str(), &entry.transition);
             tracker.handle_transition(&facts, name, transition).await?;
         }
-        let kept = service.keep_lead_failures(&tracker.engine, transitions, cursor);
+        let kept = service.keep_quoted_failures(&tracker.engine, transitions, cursor);
         let cursor = kept.await?;
         edit.commit(cursor).await
     }

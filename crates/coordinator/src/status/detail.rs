@@ -3,13 +3,14 @@
 
 mod addresses;
 pub(crate) mod encoding;
+mod latest_probes;
 mod releases;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use api_types::Time;
-use api_types::internal::{FailedProbe, PhasePercentiles, RegionPhases, ToolLatency};
+use api_types::internal::{PhasePercentiles, RegionPhases, SlowRegion, ToolLatency};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::rollout::Rollout;
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
@@ -26,7 +27,7 @@ use super::legacy;
 use super::monitor_states::{
     FailingPart, LastProbe, MonitorStates, Percentiles, RegionView, TwinState,
 };
-use super::probe_facts::{FailingCheck, ProbeFacts};
+use super::probe_facts::ProbeFacts;
 
 /// Names the monitor whose detail is requested.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -69,6 +70,9 @@ pub(crate) struct MonitorDetail {
     /// In milliseconds, by agent. Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) usual_round_trips: BTreeMap<String, u16>,
+    /// Empty in a brief detail. Replicas up to release 0.7.0 do not send them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) slow_regions: BTreeMap<String, SlowRegion>,
     /// Since when a failure is suspected, and how many independent witnesses see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
@@ -118,69 +122,6 @@ pub(crate) struct LatestProbe {
 }
 
 impl MonitorDetail {
-    /// Returns the check that degrades a probe, or else the finding about the tool list.
-    pub(crate) fn failing_check(&self) -> Option<FailingCheck> {
-        let mut probes = self.last_probes.values();
-        let check = probes.find_map(|probe| probe.facts().failing_check);
-        check.or_else(|| {
-            let finding = self.tool_violation.clone()?;
-            Some(FailingCheck { id: None, finding })
-        })
-    }
-
-    /// Returns the HTTP status of the newest probe that failed for the verdict's reason.
-    pub(crate) fn http_status(&self) -> Option<u16> {
-        let reason = self.verdict.reason.as_deref()?.parse().ok()?;
-        let probes = self.last_probes.values();
-        let failed = probes.filter(|probe| probe.outcome.reason() == Some(reason));
-        failed
-            .max_by_key(|probe| probe.observed)?
-            .facts()
-            .http_status
-    }
-
-    /// Returns the agents' latest probes that failed, by agent.
-    pub(crate) fn failed_probes(&self) -> BTreeMap<String, api_types::Lenient<FailedProbe>> {
-        let failed = self.last_probes.iter().filter_map(|(agent, probe)| {
-            let Outcome::Failed(failure) = probe.outcome else {
-                return None;
-            };
-            let failed = FailedProbe {
-                step: failure.step,
-                reason: failure.reason,
-                http_status: probe.facts().http_status,
-                finding: model::internal::without_codes(probe.detail.as_deref()?).to_owned(),
-            };
-            Some((agent.clone(), failed.into()))
-        });
-        failed.collect()
-    }
-
-    /// Returns the issuer and the era from the newest probes that name one.
-    pub(crate) fn failing_part(&self) -> FailingPart {
-        let assigned = self.witnesses.iter();
-        let mut probes: Vec<_> = assigned
-            .filter_map(|it| self.last_probes.get(&it.agent))
-            .collect();
-        probes.sort_by_key(|it| it.observed);
-        let parts = || probes.iter().rev().map(|it| &it.failing_part);
-        FailingPart {
-            issuer: parts().find_map(|it| it.issuer.clone()),
-            working_era: parts().find_map(|it| it.working_era),
-        }
-    }
-
-    /// Returns the notes of the assigned agents' latest probes that succeeded, each with the first
-    /// agent that sent it.
-    pub(crate) fn probe_notes(&self) -> BTreeMap<&str, &str> {
-        let notes = self.witnesses.iter().rev().filter_map(|witness| {
-            let probe = self.last_probes.get(&witness.agent)?;
-            let note = probe.detail.as_deref()?;
-            (probe.outcome == Outcome::Ok).then_some((note, witness.agent.as_str()))
-        });
-        notes.collect()
-    }
-
     /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.
     pub(crate) fn read(
         states: &MonitorStates,
@@ -222,6 +163,7 @@ impl MonitorDetail {
             tool_latency: Vec::new(),
             witnesses: Vec::new(),
             usual_round_trips: BTreeMap::new(),
+            slow_regions: BTreeMap::new(),
             contract: None,
             tool_violation: None,
             twin,
@@ -242,17 +184,28 @@ impl MonitorDetail {
             verdict: view.verdict,
         };
         if !request.is_brief {
-            detail.witnesses = states.witnesses(monitor)?;
-            detail.usual_round_trips = states.usual_round_trips(monitor)?;
-            detail.probed_paths = states.probed_paths(monitor)?;
-            detail.tool_latency = states.tool_latency(monitor);
-            detail.contract = states.contract(monitor);
-            detail.tool_violation = states.tool_violation(monitor);
+            detail.read_costly_parts(states, monitor, now)?;
         }
         if request.with_failures {
             detail.failures = states.failures(monitor);
         }
         Some(detail)
+    }
+
+    fn read_costly_parts(
+        &mut self,
+        states: &MonitorStates,
+        monitor: &str,
+        now: Instant,
+    ) -> Option<()> {
+        self.witnesses = states.witnesses(monitor)?;
+        self.usual_round_trips = states.usual_round_trips(monitor)?;
+        self.slow_regions = states.slow_regions(monitor, now)?;
+        self.probed_paths = states.probed_paths(monitor)?;
+        self.tool_latency = states.tool_latency(monitor);
+        self.contract = states.contract(monitor);
+        self.tool_violation = states.tool_violation(monitor);
+        Some(())
     }
 }
 
@@ -395,6 +348,7 @@ mod tests {
     use model::{CheckId, Failure, Phase, Reason, Step};
 
     use super::*;
+    use crate::status::probe_facts::FailingCheck;
 
     #[test]
     fn reworded_summary_gives_the_same_facts_as_that_of_an_older_replica() {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api_types::Time;
 use api_types::history::History;
+use api_types::incidents::{Incident, IncidentKind};
 use http::StatusCode;
 use model::MonitorId;
 use pages::Histogram;
@@ -17,7 +18,7 @@ use store::{EvidenceKey, History as _, Kept, StoreError};
 use window::{Distribution, Level, Rollup};
 
 use super::cache::Cache;
-use super::client::decode;
+use super::client::{decode, encode};
 use super::failure::Failure;
 use super::visit::Visit;
 use crate::api::sessions::{Aggregate, ByRegion, summary};
@@ -65,6 +66,45 @@ pub(super) async fn load(
     {
         return Ok(charts);
     }
+    let (mut history, rollups) = history(visit, monitor.as_str(), period).await?;
+    let histograms = rollups.as_deref().map(histograms).unwrap_or_default();
+    let regions = rollups.as_deref().map(regions).unwrap_or_default();
+    let to = period.to.0;
+    let oldest = unix_ms(to).saturating_sub(MAX_PHASES_MS);
+    let period = unix_ms(history.from.0).max(oldest)..unix_ms(to);
+    history.total.phases = summary(&phases(visit.state(), monitor, period).await?).phases;
+    let charts = Charts {
+        phases: super::phases::load(visit.state(), monitor, &history).await?,
+        history,
+        histograms,
+        regions,
+    };
+    Ok(visit.web.charts.insert(&key, charts))
+}
+
+/// Returns the history of the monitor in an incident's evidence, and that of its regions. The incident's
+/// page works without them.
+pub(super) async fn around(
+    visit: &Visit,
+    incident: &Incident,
+) -> Option<(History, Vec<RegionHistory>)> {
+    let evidence = incident
+        .evidence
+        .as_ref()
+        .filter(|_| incident.kind == IncidentKind::Availability)?;
+    let period = Period::around(incident, telemetry::clock::wall().into());
+    let (history, rollups) = history(visit, &encode(&evidence.monitor), period)
+        .await
+        .ok()?;
+    Some((history, regions(rollups.as_deref()?)))
+}
+
+/// Returns a monitor's history, with the rollups from which it was made.
+async fn history(
+    visit: &Visit,
+    monitor: &str,
+    period: Period,
+) -> Result<(History, Option<Arc<Aggregate>>), Failure> {
     let (from, to) = (period.from.0, period.to.0);
     let path = format!("/monitors/{monitor}/history?from={from}&to={to}");
     let step = period
@@ -80,19 +120,7 @@ pub(super) async fn load(
         result => result?,
     };
     let rollups = response.extensions_mut().remove::<Arc<Aggregate>>();
-    let histograms = rollups.as_deref().map(histograms).unwrap_or_default();
-    let regions = rollups.as_deref().map(regions).unwrap_or_default();
-    let mut history: History = decode(response).await?;
-    let oldest = unix_ms(to).saturating_sub(MAX_PHASES_MS);
-    let period = unix_ms(history.from.0).max(oldest)..unix_ms(to);
-    history.total.phases = summary(&phases(visit.state(), monitor, period).await?).phases;
-    let charts = Charts {
-        phases: super::phases::load(visit.state(), monitor, &history).await?,
-        history,
-        histograms,
-        regions,
-    };
-    Ok(visit.web.charts.insert(&key, charts))
+    Ok((decode(response).await?, rollups))
 }
 
 #[expect(

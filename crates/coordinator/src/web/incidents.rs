@@ -15,10 +15,11 @@ use axum::Extension;
 use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
-use pages::internal::{IncidentFilters, IncidentView, IncidentsView};
+use pages::internal::{IncidentFilters, IncidentView, IncidentsView, Surroundings};
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
+use super::charts;
 use super::client::{decode, encode, with_query};
 use super::failure::Failure;
 use super::visit::{Page, Visit, done};
@@ -63,6 +64,12 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         .iter()
         .filter(|incident| marks.of(incident).is_some());
     let false_alarms: Vec<u64> = marked.map(|incident| incident.id).collect();
+    let closings = visit
+        .state()
+        .features
+        .incidents
+        .closings(&list.incidents)
+        .await?;
     let next = list.next_after.map(|id| id.to_string());
     let page = IncidentsPage {
         frame,
@@ -74,6 +81,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     visit.render(&IncidentsView {
         page,
         false_alarms: &false_alarms,
+        closings: &closings,
         filters,
     })
 }
@@ -110,6 +118,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         .incidents
         .ignorable(incident.id)
         .await?;
+    let around = charts::around(&visit, &incident).await;
     let url = format!("/ui/incidents/{}", incident.id);
     let frame = visit.frame(&url).await?;
     let page = IncidentPage {
@@ -130,6 +139,10 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         gitops: &detail.gitops,
         false_alarm: detail.false_alarm.as_ref(),
         hidden_deliveries: detail.hidden_deliveries,
+        closes_at: detail.closes_at,
+        surroundings: around
+            .as_ref()
+            .map(|(history, regions)| Surroundings { history, regions }),
         next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),
     })
 }

@@ -82,7 +82,14 @@ async fn page(visit: Visit, name: &str) -> Page {
     };
     let maintenance: MaintenanceList = api.get(&format!("/maintenance?monitor={id}")).await?;
     let routes = routes(&visit, &path, tab).await;
+    let closings = visit
+        .state()
+        .features
+        .incidents
+        .closings(&incidents.incidents)
+        .await?;
     visit.render(&MonitorView {
+        closings: &closings,
         routes: routes.as_ref(),
         maintenance: &maintenance.periods,
         detail: &status,

@@ -77,6 +77,12 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     let incidents = "/incidents?state=open,acknowledged&limit=50";
     let mut incidents: IncidentList = visit.api.get(incidents).await?;
     visit.retitle(&mut incidents.incidents);
+    let closings = visit
+        .state()
+        .features
+        .incidents
+        .closings(&incidents.incidents)
+        .await?;
     let url = visit.url("/ui", &PARAMETERS);
     let frame = visit.frame(&url).await?;
     let done = super::setup::checklist(&visit).await?;
@@ -87,6 +93,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         selection: &selection,
         rows: &rows,
         incidents: &incidents.incidents,
+        closings: &closings,
         agents: visit.state().agents.fleet.connected(),
         silent_agents: silent_agents(visit.state()),
         done,

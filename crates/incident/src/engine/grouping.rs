@@ -11,6 +11,10 @@ use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
 const MAX_CANDIDATES: usize = 16;
 /// How long after an incident opens its members are regrouped when their place changes.
 const SETTLING: Ms = 2 * crate::MINUTE;
+/// Failures that begin within this time can have one cause. It covers the default interval and a timeout.
+const TOGETHER: Ms = 75_000;
+/// Number of an incident's members with which a new failure is compared.
+const MAX_COMPARED: usize = 64;
 
 impl Engine {
     /// Returns the incident for a failing subject, which is created if necessary, and the event
@@ -133,13 +137,14 @@ impl Engine {
     ) -> Option<&Header> {
         let (kind, hosting) = (seen.subject.kind, seen.hosting());
         let is_lasting = matches!(condition.group, Group::Lasting(_));
-        let find = |key: String, needs_same_hosting: bool| {
-            self.joinable(kind, &key, team).find(|header| {
+        let candidates = |key: String, needs_same_hosting: bool| {
+            self.joinable(kind, &key, team).filter(move |header| {
                 let is_confined = needs_same_hosting || header.is_hosting_outage;
                 (is_lasting || now < header.join_until)
                     && (!is_confined || header.common_hosting.as_deref() == Some(hosting))
             })
         };
+        let find = |key, needs_same_hosting| candidates(key, needs_same_hosting).next();
         let same_place = || {
             place_keys(seen, condition)
                 .into_iter()
@@ -149,7 +154,10 @@ impl Engine {
             Group::Alone => None,
             Group::Key(key) | Group::Lasting(key) => find(key.clone(), false),
             Group::Hosting => {
-                find(hosting_key(hosting), true).or_else(|| find(regional_key(hosting), true))
+                let keys = [hosting_key(hosting), regional_key(hosting)];
+                keys.into_iter().find_map(|key| {
+                    candidates(key, true).find(|header| self.is_alike(header.id, seen, condition))
+                })
             }
             Group::Scope { is_hosting_failing } => {
                 let outage = find(hosting_key(hosting), true).filter(|_| *is_hosting_failing);
@@ -157,6 +165,22 @@ impl Engine {
             }
         };
         found.or_else(same_place)
+    }
+
+    /// Returns whether a member fails together with the subject, in the same way or on the same server.
+    /// A common hosting provider alone means little, because most teams have only one domain.
+    fn is_alike(&self, id: u64, seen: &Observation, condition: &Condition) -> bool {
+        let server = seen.monitor.as_ref().map(|monitor| &monitor.server);
+        let members = self
+            .record(id)
+            .into_iter()
+            .flat_map(|record| record.members.values());
+        members.take(MAX_COMPARED).any(|member| {
+            member.since.abs_diff(condition.since) <= TOGETHER
+                || member.details.reason == condition.details.reason
+                    && member.details.scope == condition.details.scope
+                || member.monitor.as_ref().map(|monitor| &monitor.server) == server
+        })
     }
 
     /// Adds a key to an incident, which then accepts members as if it had just been opened.

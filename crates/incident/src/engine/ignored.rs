@@ -38,6 +38,17 @@ impl Ignorable {
         Self::of_warning(&seen.subject, seen.verdict, &condition.details, facts)
     }
 
+    /// Classifies the problem behind the verdict `degraded`.
+    #[must_use]
+    pub fn of_degraded(reason: Option<String>, scope: Option<String>) -> Option<Self> {
+        let details = Details {
+            reason,
+            scope,
+            ..Details::default()
+        };
+        Self::of_verdict(Verdict::Degraded, &details, None)
+    }
+
     /// Returns the entry of `ignore_warnings` that closes an open warning about it.
     #[must_use]
     pub const fn kind(self) -> Option<WarningKind> {

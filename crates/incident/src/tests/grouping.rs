@@ -24,11 +24,45 @@ fn groups_by_hosting_or_scope_for_five_minutes() {
 }
 
 #[test]
+fn servers_under_one_domain_share_an_incident_only_if_they_fail_together_or_alike() {
+    for script in [
+        "a@h outage! server_5xx; 180; b@h outage! tcp_refused; = critical critical",
+        "a@h outage! server_5xx; 180; b@h outage! server_5xx; = critical",
+        "a@h outage! server_5xx; 60; b@h outage! tcp_refused; = critical",
+        "a@h outage! server_5xx; 60; b@h outage! tcp_refused; 200; c@h outage! tcp_refused; = critical",
+        "a@h outage! server_5xx; 100; b@h outage! tcp_refused; 100; c@h outage! server_5xx; = critical critical",
+    ] {
+        World::run(script);
+    }
+}
+
+#[test]
 fn monitor_moves_to_the_outage_of_its_hosting_provider() {
     let script = "a@h degraded; 600; b@h outage!; a@h outage!; = resolved critical";
     let world = World::run(script);
     assert_eq!(world.incident(1).members[0].state, MemberState::Moved);
     assert_eq!(world.incident(2).monitors, ["a", "b"]);
+}
+
+#[test]
+fn an_incident_resolves_when_it_says_so() {
+    let mut world = World::run("a@h outage!; b@h outage!; 100; a@h up");
+    assert_eq!(world.rows.record(1).closes_at(), None);
+
+    // The second recovery follows a relapse, so it must last for 10 minutes.
+    for (state, seconds) in [("up", 40), ("outage!", 300), ("up", 0)] {
+        world.set("b@h", state);
+        world.wait(seconds);
+    }
+    let closes_at = world.rows.record(1).closes_at();
+    assert_eq!(
+        closes_at,
+        Some(api_types::Time::from_unix_ms(world.now() + 600_000))
+    );
+
+    world.wait(600);
+    assert_eq!(world.incident(1).resolved_at, closes_at);
+    assert_eq!(world.rows.record(1).closes_at(), None);
 }
 
 #[test]

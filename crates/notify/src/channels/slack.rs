@@ -19,19 +19,6 @@ const MAX_HEADER: usize = 150;
 const MAX_SECTION: usize = 3_000;
 /// Slack rejects messages whose blocks are very long in total, without documenting the limit.
 const MAX_FACTS: usize = 8_000;
-/// Slack's limit for the fields of a section, and the longest text that suits half a line.
-const MAX_FIELDS: usize = 10;
-const MAX_FIELD: usize = 64;
-/// The facts that say what happened. They come first, however short they are.
-const LEADING: [&str; 7] = [
-    "Drill",
-    "Note",
-    "Changes",
-    "Problem",
-    "Problem was",
-    "Server said",
-    "Probe saw",
-];
 
 /// Web API errors that may not recur.
 const TRANSIENT: &str = "ratelimited rate_limited internal_error fatal_error service_unavailable \
@@ -207,39 +194,23 @@ fn block(kind: &str, text: &str) -> Value {
     json!({ "type": kind, "text": plain(text) })
 }
 
-/// Lays out the facts for a phone: the problem, then the short facts as fields, then the rest.
+/// Puts the facts into as few sections as possible, one on each line.
 fn sections(message: &Message) -> Vec<Value> {
     let lines = message.lines(MAX_FACTS, |label, value, max| {
         escape_and_fit(&format!("{label}: {value}"), max, escape)
     });
-    let (mut before, mut fields, mut after) = (Vec::<String>::new(), Vec::new(), Vec::new());
-    for ((label, _), line) in message.facts.iter().zip(lines) {
-        let is_lead = LEADING.contains(&label.as_str());
-        if !is_lead && line.len() <= MAX_FIELD && fields.len() < MAX_FIELDS {
-            fields.push(plain(&line));
-            continue;
-        }
-        let texts = if is_lead || fields.is_empty() {
-            &mut before
-        } else {
-            &mut after
-        };
+
+    let mut texts = Vec::<String>::new();
+    for line in lines {
         match texts
             .last_mut()
-            .filter(|it| it.len() + line.len() < MAX_SECTION)
+            .filter(|text| text.len() + line.len() < MAX_SECTION)
         {
             Some(text) => text.extend(["\n", &line]),
             None => texts.push(line),
         }
     }
-    let fields = (!fields.is_empty()).then(|| json!({ "type": "section", "fields": fields }));
-    let section = |text: &String| block("section", text);
-    before
-        .iter()
-        .map(section)
-        .chain(fields)
-        .chain(after.iter().map(section))
-        .collect()
+    texts.iter().map(|text| block("section", text)).collect()
 }
 
 /// Renders the message as blocks. Only the links are `mrkdwn`, because it has no escapes for `*`,

@@ -1,21 +1,20 @@
-//! The message about one incident. It gives what failed, the server's words, where, since when,
-//! what changed and a next step, in that order.
+//! The full message about one incident, for services that keep every fact. It gives what failed, the
+//! server's words, where, since when, what changed and a next step, in that order.
 
 use std::collections::BTreeSet;
 
 use api_types::Time;
-use api_types::incidents::{
-    Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState, TimelineEvent,
-};
-use api_types::internal::{course, is_ended_by_edit};
+use api_types::incidents::{Incident, IncidentMember, IncidentState, MemberState, TimelineEvent};
+use api_types::internal::course;
 use model::internal::{hosted, phrase_of_code};
 use model::verdict::Verdict;
 
+use super::heading::{heading, recovering_since};
 use super::problem::Problem;
-use super::{MAX_NAMES, Message, Tone, clock, elapsed};
+use super::{MAX_NAMES, Message, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
-use crate::ending::{Ending, approval, closure_of, ignoring_edit, over_since};
+use crate::ending::{Ending, closure_of};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -35,6 +34,49 @@ pub(super) fn message(
     let cause = problem.cause().filter(|_| is_current);
     let subject = display_title(incident, |it| context.display_names.get(it).cloned());
     let mut message = heading(change, incident, context, &subject, cause.as_deref(), now);
+    describe_state(&mut message, change, incident, context, now);
+
+    if is_current && !incident.drill {
+        problem.describe(&mut message);
+        message.fact("Failed request", &*problem.request());
+    } else if !incident.drill {
+        problem.recall(&mut message);
+        message.fact("Request ID", problem.request_id());
+        message.fact("Remaining", remaining(incident).as_deref());
+    }
+    affected(&mut message, incident, context);
+    if is_current {
+        super::place::describe(&mut message, incident, context, now);
+    }
+
+    message.fact("Since", &*clock(incident.since, context, now));
+    for (label, text) in course(incident, &context.facts, |time| clock(time, context, now)) {
+        message.fact(label, &*text);
+    }
+    message.fact("Edit", problem.edit().as_deref());
+    message.fact("Deploy", &*deploy(incident));
+    message.fact("Hint", restart_hint(change, incident, context));
+    if is_current && !incident.drill {
+        message.fact("Next step", &*problem.next_step());
+        message.fact("Evidence", &*problem.evidence(now));
+    }
+
+    contacts(&mut message, incident, context);
+    let id = incident.id;
+    let command = (change != Change::Resolved && incident.state == IncidentState::Open)
+        .then(|| format!("{id} (to acknowledge: parallax incident ack {id})"));
+    identify(&mut message, change, id, command);
+    message
+}
+
+/// Adds what people have done about the incident, and whether it is a drill or is recovering.
+pub(super) fn describe_state(
+    message: &mut Message,
+    change: Change,
+    incident: &Incident,
+    context: &Context,
+    now: Time,
+) {
     if incident.drill {
         message.fact("Drill", &*format!("Nothing is down. {}", incident.summary));
     }
@@ -45,138 +87,24 @@ pub(super) fn message(
     }
     message.fact("Snooze", snooze(change, incident, context));
     message.fact("Note", latest_note(incident).as_deref());
-    if is_current && !incident.drill {
-        problem.describe(&mut message);
-    } else if !incident.drill {
-        problem.recall(&mut message);
-        message.fact("Remaining", remaining(incident).as_deref());
-    }
-    affected(&mut message, incident, context);
-    if is_current {
-        super::place::describe(&mut message, incident, context, now);
-    }
-    message.fact("Since", &*clock(incident.since, context, now));
-    for (label, text) in course(incident, &context.facts, |time| clock(time, context, now)) {
-        message.fact(label, &*text);
-    }
-    message.fact("Edit", problem.edit().as_deref());
-    message.fact("Deploy", &*deploy(incident));
-    if change == Change::Resolved && resembles_restart(incident, context) {
-        message.fact("Hint", RESTART_HINT);
-    }
-    if is_current && !incident.drill {
-        message.fact("Next step", &*problem.next_step());
-        message.fact("Evidence", &*problem.evidence(now));
-    }
-    message.link("Acknowledge", context.ack_link.as_deref());
-    contacts(&mut message, incident);
-    let id = incident.id;
+}
+
+/// Adds the number of a stored incident, or `instead`.
+pub(super) fn identify(message: &mut Message, change: Change, id: u64, instead: Option<String>) {
     if id == crate::internal::UNSTORED_INCIDENT {
         let hint = "not stored; if the coordinator restarts, close this alert yourself";
         message.fact("Incident", (change != Change::Resolved).then_some(hint));
-    } else if change != Change::Resolved && incident.state == IncidentState::Open {
-        let hint = format!("{id} (to acknowledge: parallax incident ack {id})");
-        message.fact("Incident", &*hint);
     } else {
-        message.fact("Incident", &*id.to_string());
+        message.fact("Incident", &*instead.unwrap_or_else(|| id.to_string()));
     }
-    message
 }
 
-/// Creates a message whose first line gives the state and what failed.
-fn heading(
+pub(super) fn restart_hint(
     change: Change,
     incident: &Incident,
     context: &Context,
-    subject: &str,
-    cause: Option<&str>,
-    now: Time,
-) -> Message {
-    // The title is about the members that fail. One that is recovering can keep the incident critical.
-    let failing = incident
-        .members
-        .iter()
-        .filter(|it| it.state == MemberState::Failing);
-    let is_recovering = incident
-        .members
-        .iter()
-        .any(|it| it.state == MemberState::Recovered);
-    let own = failing.map(|it| &it.severity).max_by_key(|it| it.known());
-    let level = own
-        .filter(|_| change == Change::Updated && is_recovering)
-        .unwrap_or(&incident.severity);
-    let severity = level.to_string().to_uppercase();
-    let urgent = if *level == IncidentSeverity::Critical {
-        Tone::Critical
-    } else {
-        Tone::Warning
-    };
-    let ending = (change == Change::Resolved).then(|| Ending::of(incident, context));
-    let recovering_since = recovering_since(change, incident);
-    let is_acknowledged = incident.state == IncidentState::Acknowledged;
-    let (tone, state) = match change {
-        Change::Resolved if ending == Some(Ending::Recovered) => {
-            (Tone::Good, "RESOLVED".to_owned())
-        }
-        Change::Resolved if incident.is_resolved() => (Tone::Neutral, "CLOSED".to_owned()),
-        Change::Resolved => (Tone::Neutral, "CLOSED for this channel".to_owned()),
-        _ if recovering_since.is_some() && is_acknowledged => {
-            (Tone::Neutral, "RECOVERING (acknowledged)".to_owned())
-        }
-        _ if recovering_since.is_some() => (Tone::Neutral, "RECOVERING".to_owned()),
-        Change::Acknowledged => (Tone::Neutral, "ACKNOWLEDGED".to_owned()),
-        Change::Opened | Change::Updated if is_acknowledged => {
-            (Tone::Neutral, format!("{severity} (acknowledged)"))
-        }
-        Change::Opened if incident.reopened > 0 => (urgent, format!("{severity} (reopened)")),
-        Change::Opened => (urgent, severity),
-        Change::Updated => (urgent, format!("{severity} (update)")),
-        Change::Reminder => (urgent, format!("{severity} (reminder)")),
-        Change::Escalation => (urgent, format!("{severity} (escalated)")),
-    };
-    let mut title = if incident.drill {
-        let subject = subject.trim_start_matches("DRILL");
-        format!(
-            "[DRILL] {state}: {}",
-            subject.trim_start_matches([':', ' '])
-        )
-    } else {
-        format!("{state}: {subject}")
-    };
-    if let Some(cause) = cause {
-        title = format!("{title}: {cause}");
-    }
-    let continuation = continuation(ending, recovering_since, incident, context, now);
-    Message::new(tone, &title, &continuation)
-}
-
-/// Returns the part of a heading that states when and how the problem ended.
-fn continuation(
-    ending: Option<Ending>,
-    recovering_since: Option<Time>,
-    incident: &Incident,
-    context: &Context,
-    now: Time,
-) -> String {
-    match (ending, incident.resolved_at, recovering_since) {
-        (Some(Ending::Recovered), ..) => {
-            let end = api_types::internal::ended_at(incident).unwrap_or(now);
-            let lasted = elapsed(incident.since, end);
-            format!("(ended {} after {lasted})", clock(end, context, now))
-        }
-        (Some(ending), Some(resolved_at), _) => {
-            let time = clock(resolved_at, context, now);
-            let reason = explain(ending, incident, context);
-            if ending == Ending::Approved {
-                format!("(at {time}): {reason}")
-            } else {
-                format!("(at {time}, without a recovery): {reason}")
-            }
-        }
-        (Some(ending), None, _) => format!("({})", ending.text()),
-        (None, _, Some(since)) => format!("(recovering since {})", clock(since, context, now)),
-        (None, _, None) => String::new(),
-    }
+) -> Option<&'static str> {
+    (change == Change::Resolved && resembles_restart(incident, context)).then_some(RESTART_HINT)
 }
 
 /// Returns whether an outage without a known deploy has ended by itself within moments.
@@ -195,7 +123,7 @@ fn resembles_restart(incident: &Incident, context: &Context) -> bool {
 }
 
 /// Describes the lesser problem that a recovered member still has.
-fn remaining(incident: &Incident) -> Option<String> {
+pub(super) fn remaining(incident: &Incident) -> Option<String> {
     let is_impaired = |it: &&IncidentMember| {
         let verdict = it.verdict.as_ref().and_then(|it| it.known());
         it.state == MemberState::Recovered
@@ -207,46 +135,6 @@ fn remaining(incident: &Incident) -> Option<String> {
         .iter()
         .rfind(|it| it.monitor.as_ref() == Some(name) && it.verdict.is_some())?;
     Some(format!("{name}: {}", entry.text))
-}
-
-/// Returns when the last member recovered, if the alert is open only until that has lasted.
-fn recovering_since(change: Change, incident: &Incident) -> Option<Time> {
-    let has_recovered = |member: &IncidentMember| member.state == MemberState::Recovered;
-    let is_waiting = change != Change::Resolved && incident.members.iter().any(has_recovered);
-    over_since(&incident.members).filter(|_| is_waiting)
-}
-
-/// Returns the reason for an ending. Among several members, it names those that it applies to.
-fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
-    let states = [
-        (Ending::Paused, MemberState::Paused),
-        (Ending::Deleted, MemberState::Deleted),
-        (Ending::Moved, MemberState::Moved),
-    ];
-    let members = incident.members.iter();
-    let left = members.filter(|it| {
-        states
-            .iter()
-            .any(|(own, state)| *own == ending && it.state == *state)
-            || ending == Ending::Edited && is_ended_by_edit(it, &context.facts)
-            || ending == Ending::Ignored && ignoring_edit(it, context).is_some()
-            || ending == Ending::Approved && approval(it, context).is_some()
-    });
-
-    let mut text = ending.text().to_owned();
-    let edits = left
-        .clone()
-        .filter_map(|member| ignoring_edit(member, context).or_else(|| approval(member, context)));
-    let authors = BTreeSet::from_iter(edits.filter_map(|edit| edit.actor.as_ref()));
-    if !authors.is_empty() {
-        text += &format!(" by {}", list(&Vec::from_iter(authors), 3));
-    }
-
-    let names: Vec<_> = left.map(|member| &member.monitor).collect();
-    if names.is_empty() || incident.members.len() == 1 {
-        return text;
-    }
-    format!("{text} ({})", list(&names, 3))
 }
 
 /// Describes a resolution by a user, and when Parallax alerts again.
@@ -323,6 +211,12 @@ fn affected(message: &mut Message, incident: &Incident, context: &Context) {
         };
         return message.fact("Monitor", &*target);
     }
+    list_members(message, incident, context);
+    message.fact("Hosted", incident.hosting.as_deref().map(hosted).as_deref());
+}
+
+/// Adds the members in each state.
+pub(super) fn list_members(message: &mut Message, incident: &Incident, context: &Context) {
     let ongoing = if is_about_path(incident) {
         "Affected"
     } else {
@@ -359,7 +253,6 @@ fn affected(message: &mut Message, incident: &Incident, context: &Context) {
     let closed = incident.members.iter().filter(|it| is_closed(it));
     let closed = Vec::from_iter(closed.map(|it| &it.monitor));
     message.fact("No longer reported", &*list(&closed, MAX_NAMES));
-    message.fact("Hosted", incident.hosting.as_deref().map(hosted).as_deref());
 }
 
 fn deploy(incident: &Incident) -> String {
@@ -384,7 +277,8 @@ fn deploy(incident: &Incident) -> String {
     words.join(" ")
 }
 
-fn contacts(message: &mut Message, incident: &Incident) {
+pub(super) fn contacts(message: &mut Message, incident: &Incident, context: &Context) {
+    message.link("Acknowledge", context.ack_link.as_deref());
     let members = || incident.members.iter();
     let owners: BTreeSet<_> = members().filter_map(|it| it.owner.as_deref()).collect();
     message.fact("Owner", &*list(&Vec::from_iter(owners), 5));

@@ -7,7 +7,7 @@ use api_types::incidents::{Incident, IncidentKind, WitnessState};
 use assessment::internal::{Assessment, Part, affected_places, regional_sides, unaffected_places};
 use model::verdict::Verdict;
 
-use super::Message;
+use super::{Message, clock};
 use crate::context::{Context, is_about_path};
 use crate::text::list;
 
@@ -18,41 +18,107 @@ const MAX_PLACES: usize = 8;
 /// Maximum length of the summary of traces, which can name eight IPv6 addresses.
 const MAX_TRACE: usize = 700;
 
-pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Context, now: Time) {
-    // The evidence is that of one member, and others may fail from elsewhere.
-    let sides = regional_sides(incident).filter(|sides| {
-        incident
-            .regions
-            .iter()
-            .all(|region| sides.affected.iter().any(|it| it.region == region))
-    });
-    let reached = other_regions(incident, WitnessState::Ok);
-    let (affected, unaffected) = match &sides {
-        Some(sides) => (affected_places(sides), unaffected_places(sides)),
-        None => (incident.regions.clone(), reached.clone()),
-    };
-    if is_about_path(incident) {
-        // The figures already name the places that are normal.
-        message.fact("Affected from", &*list(&affected, MAX_PLACES));
-    } else if !affected.is_empty() && incident.kind != IncidentKind::Contract {
-        message.fact("Failing from", &*list(&affected, MAX_PLACES));
-        message.fact("Still reachable from", &*list(&unaffected, MAX_PLACES));
-        // Without this, a region that has not voted yet would seem to work.
-        let is_recent = incident
-            .evidence
-            .as_ref()
-            .is_some_and(|it| now.0.as_second() < it.at.0.as_second() + MAX_EVIDENCE_AGE_SECS);
+/// Where a fault is seen, and where it is not.
+struct Places {
+    affected: Vec<String>,
+    unaffected: Vec<String>,
+    /// The regions without a result, which would otherwise seem to work.
+    silent: Vec<String>,
+    is_regional: bool,
+}
+
+impl Places {
+    fn of(incident: &Incident, now: Time) -> Self {
+        // The evidence is that of one member, and others may fail from elsewhere.
+        let sides = regional_sides(incident).filter(|sides| {
+            let is_affected =
+                |region: &String| sides.affected.iter().any(|site| site.region == region);
+            incident.regions.iter().all(is_affected)
+        });
+        let reached = other_regions(incident, WitnessState::Ok);
+        let (affected, unaffected) = match &sides {
+            Some(sides) => (affected_places(sides), unaffected_places(sides)),
+            None => (incident.regions.clone(), reached.clone()),
+        };
+
+        let is_recent = incident.evidence.as_ref().is_some_and(|evidence| {
+            now.0.as_second() < evidence.at.0.as_second() + MAX_EVIDENCE_AGE_SECS
+        });
         let mut silent = other_regions(incident, WitnessState::Abstaining);
         silent.retain(|region| is_recent && !reached.contains(region));
-        message.fact("No result from", &*list(&silent, MAX_PLACES));
-        if sides.is_some() || is_server_down(incident) {
+        Self {
+            affected,
+            unaffected,
+            silent,
+            is_regional: sides.is_some(),
+        }
+    }
+
+    fn add_others(&self, message: &mut Message) {
+        message.fact("Still reachable from", &*list(&self.unaffected, MAX_PLACES));
+        message.fact("No result from", &*list(&self.silent, MAX_PLACES));
+    }
+}
+
+pub(super) fn describe(message: &mut Message, incident: &Incident, context: &Context, now: Time) {
+    let places = Places::of(incident, now);
+    let affected = list(&places.affected, MAX_PLACES);
+    if is_about_path(incident) {
+        // The figures already name the places that are normal.
+        message.fact("Affected from", &*affected);
+    } else if !affected.is_empty() && incident.kind != IncidentKind::Contract {
+        message.fact("Failing from", &*affected);
+        places.add_others(message);
+        if places.is_regional || is_server_down(incident) {
             message.fact("Address", &*addresses(incident, context));
         }
-        message.fact(
-            "Phase",
-            sides.and(incident.reason.as_deref()).and_then(phase),
-        );
+        let reason = incident.reason.as_deref().filter(|_| places.is_regional);
+        message.fact("Phase", reason.and_then(phase));
     }
+    add_trace(message, context);
+}
+
+/// Adds the place and the start in one line, and the other places.
+pub(super) fn describe_briefly(
+    message: &mut Message,
+    incident: &Incident,
+    context: &Context,
+    now: Time,
+) {
+    let (places, since) = (
+        Places::of(incident, now),
+        clock(incident.since, context, now),
+    );
+    if places.affected.is_empty() || incident.kind == IncidentKind::Contract {
+        return message.fact("Since", &*since);
+    }
+
+    let is_everywhere = !places.is_regional
+        && incident.evidence.as_ref().is_some_and(|evidence| {
+            let mut witnesses = evidence.witnesses.iter();
+            witnesses.all(|witness| incident.regions.contains(&witness.region))
+        });
+    let affected = match places.affected.len() {
+        count @ 3.. if is_everywhere => format!("all {count} regions"),
+        _ => list(&places.affected, MAX_PLACES),
+    };
+    message.fact("From", &*format!("{affected}, since {since}"));
+
+    // The evidence of a rate limit is not renewed when it reaches the remaining agents.
+    let is_limited = incident
+        .evidence
+        .as_ref()
+        .is_some_and(|evidence| evidence.verdict == Verdict::RateLimited);
+    if !is_about_path(incident) && !is_limited {
+        places.add_others(message);
+        if places.is_regional {
+            message.fact("Address", &*addresses(incident, context));
+        }
+    }
+    add_trace(message, context);
+}
+
+fn add_trace(message: &mut Message, context: &Context) {
     message.fact_within(
         MAX_TRACE,
         "Trace",

@@ -5,7 +5,7 @@ mod advice;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
-use api_types::internal::{differing_errors, facts_in};
+use api_types::internal::{differing_errors, facts_in, plain_terms};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Assessment, Cause, Concern};
 use model::Reason;
@@ -126,17 +126,55 @@ impl<'a> Problem<'a> {
 
     /// Adds the facts about a problem that continues.
     pub(super) fn describe(&self, message: &mut Message) {
+        self.add_remark(message, &self.facts.remark);
+        self.add_quote(message);
+    }
+
+    /// Like [`Self::describe`], in plain terms and without what the headline has said.
+    pub(super) fn describe_briefly(&self, message: &mut Message) {
+        if !self.only_lists_places() {
+            self.add_remark(message, &plain_terms(&self.facts.remark));
+        }
+        if !self.reason.is_some_and(is_self_explanatory) {
+            self.add_quote(message);
+        }
+        message.fact("Errors", self.errors.as_deref());
+        message.fact("Request ID", self.request_id());
+    }
+
+    /// Returns whether the remark only says where probes fail and succeed, which other lines do too.
+    fn only_lists_places(&self) -> bool {
+        let evidence = self.incident.evidence.as_ref();
+        let mut scopes = self
+            .incident
+            .scope
+            .iter()
+            .flat_map(|scope| scope.split(" + "));
+        evidence.is_some_and(|evidence| evidence.verdict == Verdict::Partial)
+            && self.facts.probes.is_none()
+            && scopes.all(|scope| scope.starts_with("region:") || scope.starts_with("provider:"))
+    }
+
+    fn add_remark(&self, message: &mut Message, remark: &str) {
         // Facts are plain text, in which backticks would look like broken markup.
-        let remark = self.facts.remark.replace('`', "\"");
+        let remark = remark.replace('`', "\"");
         if self.facts.rollout.is_some() {
             message.fact("Elsewhere", &*remark);
         } else if self.incident.kind == IncidentKind::Contract {
             message.fact_within(MAX_CHANGES, "Changes", &remark);
-        } else if self.incident.reason.as_deref() == Some(model::internal::ERROR_RESULT) {
+        } else if self.is_about_results() {
             message.fact_within(MAX_RESULTS, "Problem", &remark);
         } else {
             message.fact("Problem", &*remark);
         }
+    }
+
+    /// Returns whether the problem's description quotes the results of tools.
+    pub(super) fn is_about_results(&self) -> bool {
+        self.incident.reason.as_deref() == Some(model::internal::ERROR_RESULT)
+    }
+
+    fn add_quote(&self, message: &mut Message) {
         let Some(failure) = self.failure else {
             return;
         };
@@ -145,7 +183,6 @@ impl<'a> Problem<'a> {
         } else {
             message.fact(QUOTE, &*format!("\"{}\"", failure.excerpt));
         }
-        message.fact("Failed request", &*self.request(failure));
     }
 
     /// Adds the problem to a message about its end. The label shows that it is not current.
@@ -161,18 +198,20 @@ impl<'a> Problem<'a> {
             text = format!("{text}: \"{}\"", failure.excerpt);
         }
         message.fact("Problem was", &*text);
-        let id = self.failure.and_then(|it| it.request_id.as_deref());
-        message.fact("Request ID", id);
+    }
+
+    pub(super) fn request_id(&self) -> Option<&str> {
+        self.failure?.request_id.as_deref()
     }
 
     /// Describes the request, unless the failure came before any was sent.
-    fn request(&self, failure: &IncidentFailure) -> String {
-        if self
+    pub(super) fn request(&self) -> String {
+        let is_unsent = self
             .reason
-            .is_some_and(|it| it.class() == model::Class::Network)
-        {
+            .is_some_and(|reason| reason.class() == model::Class::Network);
+        let Some(failure) = self.failure.filter(|_| !is_unsent) else {
             return String::new();
-        }
+        };
         let mut parts = Vec::from_iter(match (&failure.method, &failure.tool) {
             (Some(method), Some(tool)) => Some(format!("{method} of {tool}")),
             (method, _) => method.clone(),
@@ -215,16 +254,39 @@ impl<'a> Problem<'a> {
             Some(errors) => format!("failing for {count}: {errors}"),
             None => format!("seen by {count}"),
         }));
-        let is_current = self.incident.evidence.as_ref().is_some_and(|evidence| {
-            evidence
-                .witnesses
-                .iter()
-                .all(|it| it.state != WitnessState::Abstaining)
-                || now.0.duration_since(evidence.at.0).as_secs() < WEAKNESS_SECONDS
-        });
-        if is_current {
-            parts.extend(self.facts.weak_evidence.clone());
-        }
+        parts.extend(self.weakness(now).map(str::to_owned));
         parts.join(". ")
     }
+
+    /// Returns the sentence about weak evidence, while it holds.
+    pub(super) fn weakness(&self, now: Time) -> Option<&str> {
+        let evidence = self.incident.evidence.as_ref()?;
+        let is_complete = evidence
+            .witnesses
+            .iter()
+            .all(|witness| witness.state != WitnessState::Abstaining);
+        let is_recent = now.0.duration_since(evidence.at.0).as_secs() < WEAKNESS_SECONDS;
+        self.facts
+            .weak_evidence
+            .as_deref()
+            .filter(|_| is_complete || is_recent)
+    }
+}
+
+/// Returns whether the probe's description of an error only repeats its phrase.
+const fn is_self_explanatory(reason: Reason) -> bool {
+    use Reason as R;
+    matches!(
+        reason,
+        R::DnsNxdomain
+            | R::DnsNoData
+            | R::DnsTimeout
+            | R::TcpRefused
+            | R::TcpTimeout
+            | R::TcpReset
+            | R::TcpUnreachable
+            | R::TlsTimeout
+            | R::HttpTimeoutHeaders
+            | R::HttpTimeoutBody
+    )
 }

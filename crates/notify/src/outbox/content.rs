@@ -8,6 +8,7 @@ use super::view::View;
 use super::{Ms, Outbox};
 use crate::Change;
 use crate::context::Context;
+use crate::news::News;
 
 /// A channel's copy of an incident, and the facts that go with it.
 pub(super) struct Content {
@@ -46,6 +47,12 @@ impl Outbox {
         let mut confined = incident.clone();
         confined.timeline.retain(|entry| !foreign.contains(&entry));
         Some(confined)
+    }
+
+    /// Returns the members that a thread's messages have not named.
+    pub(super) fn news(&self, incident: &Incident, thread: &Thread) -> Option<Box<News>> {
+        let all = &self.live.get(&incident.id)?.context;
+        News::of(incident, thread.named()?, all).map(Box::new)
     }
 
     /// `was_critical` is the severity in the channel's previous message.

@@ -280,8 +280,10 @@ impl Outbox {
             };
             let last = (change == Change::Resolved).then(|| view.with_known(&thread.monitors));
             let view = last.as_ref().unwrap_or(view);
-            let content = self.content(channel, view, change, thread.is_critical(), now);
-            if change == Change::Resolved {
+            let mut content = self.content(channel, view, change, thread.is_critical(), now);
+            if change == Change::Updated {
+                content.context.news = self.news(&content.incident, thread);
+            } else if change == Change::Resolved {
                 thread.ending = Ending::of(&content.incident, &content.context).stored();
             }
             if !thread.is_digested {

@@ -109,6 +109,13 @@ impl Thread {
         is_in_digest || !self.state.pages.held.is_empty()
     }
 
+    /// Returns the members in the latest message, if there was one and all are known.
+    pub(super) fn named(&self) -> Option<&[String]> {
+        (1..MAX_NAMES)
+            .contains(&self.monitors.len())
+            .then_some(&self.monitors)
+    }
+
     pub(super) const fn can_host(&self) -> bool {
         self.is_open && !self.is_digested
     }

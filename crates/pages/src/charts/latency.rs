@@ -56,6 +56,14 @@ fn failed(summary: &HistorySummary) -> u64 {
     failures.map(|count| count.count).sum()
 }
 
+/// Returns whether a line has the point that starts at `at`. One that is still incomplete can lack the
+/// slow regions and look like a recovery, so it is drawn only if it is the first.
+pub(super) fn is_drawn(history: &History, at: Time) -> bool {
+    let end = at.0.as_second() + history.step_seconds.cast_signed();
+    history.as_of.is_none_or(|as_of| end <= as_of.0.as_second())
+        || history.points.first().is_some_and(|first| first.at == at)
+}
+
 impl Chart {
     /// Draws p50, p95, p99 and the share of failed probes. Returns `None` if there are no results.
     pub(crate) fn percentiles(history: &History, histograms: &[Histogram]) -> Option<Self> {
@@ -82,7 +90,10 @@ impl Chart {
                     h.percentile(percent).map(&y),
                 )
             };
-            let points: Vec<_> = histograms.iter().map(point).collect();
+            let drawn = histograms
+                .iter()
+                .filter(|histogram| is_drawn(history, histogram.at));
+            let points: Vec<_> = drawn.map(point).collect();
             chart.add_line(class, &points, percent == 95);
         }
         let histograms: BTreeMap<_, _> = histograms.iter().map(|h| (h.at, h)).collect();

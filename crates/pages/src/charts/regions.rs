@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::Time;
 use api_types::history::History;
 
+use super::latency::is_drawn;
 use super::{Chart, TimeAxis};
 use crate::format::Number as _;
 
@@ -66,7 +67,10 @@ impl Chart {
         };
         let y = chart.scale(0.0, highest, |ms| ms.ms());
         for (class, region) in &regions {
-            let points = region.points.iter();
+            let points = region
+                .points
+                .iter()
+                .filter(|(at, _)| is_drawn(history, **at));
             let points = points.map(|(at, (median, _))| (x(*at), median.map(&y)));
             chart.add_line(class, &points.collect::<Vec<_>>(), false);
         }

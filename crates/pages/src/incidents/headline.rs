@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, WitnessState};
+use api_types::internal::recovered_at;
 use api_types::member_facts::MemberFacts;
 
 use super::{IncidentPage, IncidentView};
@@ -47,11 +48,12 @@ fn unaffected_regions(incident: &Incident) -> BTreeSet<&str> {
 }
 
 impl IncidentPage<'_> {
-    /// Returns the error with which the page of an unresolved incident starts.
+    /// Returns the error with which the page of a problem that continues starts.
     pub(super) fn lead_error(&self, failures: &[IncidentFailure]) -> Option<ShownError> {
         let first = failures.first()?;
         let is_cause = Some(first.reason.to_string()) == self.incident.reason;
-        (is_cause && !self.incident.is_resolved()).then(|| error(first))
+        let is_over = self.incident.is_resolved() || recovered_at(self.incident).is_some();
+        (is_cause && !is_over).then(|| error(first))
     }
 
     /// Returns the sentences that name the affected regions, and those that are not.
@@ -78,6 +80,16 @@ impl IncidentView<'_> {
     pub(super) fn is_about_rollout(&self) -> bool {
         MemberFacts::of_lead(self.incident, self.facts)
             .is_some_and(|(_, facts)| facts.rollout.is_some())
+    }
+
+    /// Returns the words about the deploy or the edit before the problem, if there was one.
+    pub(super) fn change(&self) -> Option<&str> {
+        let change = self.incident.relevant_change();
+        if self.incident.deploy.is_some() {
+            return Some(change).filter(|change| !change.is_empty());
+        }
+        // The last clause only says that there was no deploy.
+        Some(change.rsplit_once("; ")?.0)
     }
 
     /// Returns the lines about earlier episodes, and about a correction by late results.

@@ -1,9 +1,12 @@
 //! The list of incidents.
 
+use std::collections::BTreeMap;
+
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentKind};
 use askama::Template;
 
+use super::Recovery;
 use crate::format::{Moment as _, Number as _, Text as _, encode};
 use crate::state::{Stateful as _, Tone};
 use crate::{Frame, Notice};
@@ -67,6 +70,8 @@ pub struct IncidentsView<'a> {
     pub page: IncidentsPage<'a>,
     /// The IDs of the incidents that are false alarms.
     pub false_alarms: &'a [u64],
+    /// When each recovering incident resolves, by its ID.
+    pub closings: &'a BTreeMap<u64, Time>,
     /// The further filters.
     pub filters: IncidentFilters<'a>,
 }
@@ -80,6 +85,14 @@ impl<'a> std::ops::Deref for IncidentsView<'a> {
 }
 
 impl IncidentsView<'_> {
+    fn recovery(&self, incident: &Incident) -> Option<Recovery> {
+        Recovery::of(
+            incident,
+            self.closings.get(&incident.id).copied(),
+            self.frame.now,
+        )
+    }
+
     fn is_false_alarm(&self, incident: &Incident) -> bool {
         self.false_alarms.contains(&incident.id)
     }

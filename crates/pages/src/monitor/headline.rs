@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::incidents::{Incident, IncidentMember};
+use api_types::internal::plain_terms;
 use api_types::{FieldError, Lenient};
 use model::Step;
 use model::internal::failure;
@@ -9,6 +11,7 @@ use model::verdict::Flag;
 
 use super::{MonitorView, Tab};
 use crate::format::Text as _;
+use crate::incidents::{Recovery, open_problems};
 use crate::state::{Stateful as _, Tone};
 use crate::wording::ShownError;
 
@@ -37,8 +40,16 @@ impl MonitorView<'_> {
                     .failed_probes
                     .get(&probe.agent)
                     .and_then(Lenient::known);
+                let finding = self.detail.failed_checks.get(&probe.agent);
                 let mut error = failed.map_or_else(
-                    || ShownError::new(detail, "", None, None),
+                    || {
+                        ShownError::new(
+                            &finding.map_or_else(|| detail.clone(), |text| text.capitalized()),
+                            "",
+                            None,
+                            None,
+                        )
+                    },
                     ShownError::of_probe,
                 );
                 // Agents start with different requests, which does not make their errors differ.
@@ -66,7 +77,12 @@ impl MonitorView<'_> {
 
     /// Returns the verdict's explanation without the error, if agents still report that error.
     pub(super) fn why(&self) -> String {
-        let mut why = self.status.why.clone();
+        let mut why = plain_terms(&self.status.why);
+        for finding in self.detail.failed_checks.values() {
+            for introduction in [". A check fails: ", ". "] {
+                why = why.replace(&format!("{introduction}{finding}"), "");
+            }
+        }
         for failed in self
             .detail
             .failed_probes
@@ -80,6 +96,18 @@ impl MonitorView<'_> {
             }
         }
         why
+    }
+
+    pub(super) fn open_problems(&self) -> Vec<(&Incident, &IncidentMember)> {
+        open_problems(self.incidents, self.detail).collect()
+    }
+
+    pub(super) fn recovery(&self, incident: &Incident) -> Option<Recovery> {
+        Recovery::of(
+            incident,
+            self.closings.get(&incident.id).copied(),
+            self.frame.now,
+        )
     }
 
     pub(super) fn flags(&self) -> impl Iterator<Item = String> {

@@ -10,7 +10,7 @@ use api_types::statuses::OnlyChecks;
 use super::Query;
 use crate::charts::Days;
 use crate::format::{Moment as _, Number as _, Text as _};
-use crate::state::{State, Stateful as _, Tone};
+use crate::state::{State, Tone};
 
 /// One monitor on the overview.
 #[derive(Debug, Clone)]
@@ -32,17 +32,33 @@ impl OverviewRow {
         self.display_name.as_ref().unwrap_or(&self.status.monitor)
     }
 
-    /// Returns the state in a region. The word is the median latency if the region is healthy.
+    /// Returns the state in a region. The word is the latency if the region is healthy or only slow.
     pub(super) fn cell(&self, region: &str) -> Option<State> {
         let found = self
             .status
             .regions
             .iter()
             .find(|found| found.region == region)?;
-        Some(match (found.shown(), &found.latency) {
-            (state, Some(latency)) if state.tone == Tone::Up => Tone::Up.named(latency.p50_ms.ms()),
-            (state, _) => state,
+        let state = crate::state::of_region(found, &self.status);
+        let slow = self.status.slow_regions.get(region);
+
+        Some(match (state.tone, slow, &found.latency) {
+            (Tone::Up | Tone::Degraded, Some(slow), _) => {
+                let tone = if self.status.is_ignored {
+                    Tone::Up
+                } else {
+                    Tone::Degraded
+                };
+                tone.named(slow.current_ms.ms())
+            }
+            (Tone::Up, None, Some(latency)) => Tone::Up.named(latency.p50_ms.ms()),
+            _ => state,
         })
+    }
+
+    /// Returns the usual latency of a region that is slow.
+    pub(super) fn usual_latency(&self, region: &str) -> Option<String> {
+        Some(self.status.slow_regions.get(region)?.usual_ms.ms())
     }
 
     /// Returns the first labels that are short enough to show and not yet in the filter, as `NAME=VALUE`.

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::incidents::Incident;
+use api_types::Time;
+use api_types::incidents::{Incident, MemberState};
 use api_types::internal::SilentAgents;
 use askama::Template;
 use model::verdict::Verdict;
 
 use super::row::OverviewRow;
-use super::{GROUPS, Query, Selection, UP, state, value};
+use super::{DEGRADED, GROUPS, Query, Selection, UP, state, value};
 use crate::format::{Moment as _, Number as _, Text as _};
+use crate::incidents::{Recovery, open_problems};
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 
@@ -58,6 +60,8 @@ pub struct OverviewView<'a> {
     pub rows: &'a [OverviewRow],
     /// Unresolved incidents, newest first. The five most severe are shown.
     pub incidents: &'a [Incident],
+    /// When each recovering incident resolves, by its ID.
+    pub closings: &'a BTreeMap<u64, Time>,
     /// Number of connected agents.
     pub agents: usize,
     /// The agents that send nothing, if there are any.
@@ -74,8 +78,39 @@ impl OverviewView<'_> {
         self.selection.counts.iter().sum()
     }
 
+    fn recovery(&self, incident: &Incident) -> Option<Recovery> {
+        Recovery::of(
+            incident,
+            self.closings.get(&incident.id).copied(),
+            self.frame.now,
+        )
+    }
+
+    /// Returns the open incidents of a monitor that is drawn as up.
+    fn warnings(&self, row: &OverviewRow) -> Vec<&Incident> {
+        let problems = open_problems(self.incidents, &row.status);
+        problems.map(|(incident, _)| incident).collect()
+    }
+
+    /// Returns the number of monitors in each group. Those with only an ignored problem count as up.
+    fn drawn_counts(&self) -> [usize; GROUPS.len()] {
+        let mut counts = self.selection.counts;
+        let ignored = self
+            .rows
+            .iter()
+            .filter(|row| row.status.is_ignored && !row.status.paused);
+        let ignored = ignored.count().min(counts[DEGRADED]);
+        counts[DEGRADED] -= ignored;
+        counts[UP] += ignored;
+        counts
+    }
+
     fn headline(&self) -> State {
-        let counts = &self.selection.counts;
+        let counts = self.drawn_counts();
+        let real = self.incidents.iter().filter(|incident| !incident.drill);
+        let members = real.flat_map(|incident| &incident.members);
+        let failing = members.filter(|member| member.state == MemberState::Failing);
+        let warned = BTreeSet::from_iter(failing.map(|member| &member.monitor)).len();
         let describe = |group: &usize| match (GROUPS[*group], counts[*group]) {
             (Some(Verdict::Outage), count) => count.of("outage"),
             (Some(Verdict::Partial), count) => count.of("partial outage"),
@@ -88,8 +123,14 @@ impl OverviewView<'_> {
             (Some(worst), _) => state(GROUPS[*worst]).tone.named(words.join(", ")),
             (None, 0) => Tone::Paused.named("All monitors are paused or in maintenance"),
             (None, _) if self.agents == 0 => Tone::Unknown.named("No current results"),
-            (None, up) if up == self.total() => Tone::Up.named("All monitors are up"),
-            (None, _) => Tone::Up.named("All active monitors are up"),
+            (None, up) => {
+                let active = if up == self.total() { "" } else { "active " };
+                let all = format!("All {active}monitors are up");
+                match warned {
+                    0 => Tone::Up.named(all),
+                    _ => Tone::Degraded.named(format!("{all}, {warned} with a warning")),
+                }
+            }
         }
     }
 
@@ -101,7 +142,15 @@ impl OverviewView<'_> {
             let rare = ["partial", "auth_walled", "rate_limited", "maintenance"];
             *count > 0 || self.query.verdict == value(*group) || !rare.contains(&value(*group))
         });
-        shown.map(|(group, count)| (value(group).to_owned(), state(group), count))
+        let is_ignored = self.drawn_counts()[DEGRADED] == 0;
+        shown.map(move |(group, count)| {
+            let drawn = if group == GROUPS[DEGRADED] && count > 0 && is_ignored {
+                Tone::Paused.named("Ignored")
+            } else {
+                state(group)
+            };
+            (value(group).to_owned(), drawn, count)
+        })
     }
 
     fn worst_incidents(&self) -> Vec<&Incident> {

@@ -23,6 +23,8 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
         ignorable: &Default::default(),
         ended_logins: &[],
         hidden_deliveries: None,
+        closes_at: None,
+        surroundings: None,
         page,
         contract: None,
         failures,
@@ -75,6 +77,7 @@ fn list_marks_only_false_alarms() {
         filters: crate::internal::IncidentFilters::default(),
         page,
         false_alarms: &[42],
+        closings: &Default::default(),
     };
     assert_eq!(marked.to_string().matches("False alarm").count(), 1);
 }
@@ -91,4 +94,22 @@ fn banner_counts_each_error() {
     let failure = IncidentFailure::new("docs", incident.since, Step::Ping, Reason::Server5xx);
     let html = render(&incident, &[failure]);
     assert!(html.contains("connection refused for 1 agent"), "{html}");
+}
+
+#[test]
+fn recovering_incident_is_not_drawn_as_failing() {
+    let mut incident: Incident = PLAIN.decode(sample::incidents()[0].take());
+    for member in &mut incident.members {
+        member.state = api_types::incidents::MemberState::Recovered.into();
+        member.until = Some(incident.opened_at);
+    }
+
+    incident.reason = Some("server_5xx".to_owned());
+    let mut failure = IncidentFailure::new("docs", incident.since, Step::Ping, Reason::Server5xx);
+    failure.excerpt.push_str("no slots");
+
+    let html = render(&incident, &[failure]);
+    assert!(html.contains("no slots"));
+    assert!(html.contains("<h2>Recovered at") && html.contains("Recovering"));
+    assert!(!html.contains("badge down") && !html.contains("Read the log."));
 }

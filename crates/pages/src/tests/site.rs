@@ -230,6 +230,7 @@ impl Site {
                 chosen: None,
             }),
             maintenance: &[],
+            closings: &Default::default(),
             detail: &detail,
             observed_percent: Some(62.5),
             routes: None,

@@ -31,6 +31,9 @@ pub(super) struct Fleet {
     pub(super) successes: Vec<Ms>,
     pub(super) stored: BTreeMap<u64, Record>,
     pub(super) tool_list: Option<ToolList>,
+    /// The hosting provider of all monitors, if they share one.
+    pub(super) hosting: Option<&'static str>,
+    pub(super) deploy: Option<IncidentDeploy>,
     pub(super) now: Ms,
 }
 
@@ -47,6 +50,8 @@ impl Fleet {
             successes: Vec::new(),
             stored: BTreeMap::new(),
             tool_list: None,
+            hosting: None,
+            deploy: None,
             now: START,
         };
         let panel = Vec::from_iter(agents.iter().map(|agent| {
@@ -65,12 +70,15 @@ impl Fleet {
         }
         fleet
     }
-}
 
-pub(super) fn info(name: &str) -> MonitorInfo {
-    MonitorInfo {
-        hosting: format!("{name}.example"),
-        ..MonitorInfo::default()
+    pub(super) fn info(&self, name: &str) -> MonitorInfo {
+        MonitorInfo {
+            server: format!("{name}.example:443"),
+            hosting: self
+                .hosting
+                .map_or_else(|| format!("{name}.example"), str::to_owned),
+            ..MonitorInfo::default()
+        }
     }
 }
 
@@ -100,10 +108,10 @@ impl Facts<()> for Fleet {
         self.options.clone()
     }
     async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
-        Ok(Some(info(name)))
+        Ok(Some(self.info(name)))
     }
     async fn latest_deploy(&self, _: &str, _: Ms) -> Answer<IncidentDeploy> {
-        Ok(None)
+        Ok(self.deploy.clone())
     }
     async fn obstacles(&self, _: &str) -> Answer<String> {
         Ok(None)
@@ -127,7 +135,7 @@ impl Facts<()> for Fleet {
     }
     async fn diagnose(&self, name: &str, transition: &Transition, _: Known) -> Answer<Diagnosis> {
         Ok(Some(Diagnosis {
-            monitor: info(name),
+            monitor: self.info(name),
             access: access(transition, &self.past, self.credential.clone(), false),
             cause: None,
             issuer: None,

@@ -263,7 +263,7 @@ fn the_next_step_follows_from_the_error() {
         (2, HttpTimeoutBody, "MTU", "Check its load"),
         (1, HttpTimeoutBody, "MTU", "Check its load"),
         (1, TlsCertName, "where its DNS record points", "route"),
-        (1, TcpRefused, "Nothing is listening", "network path"),
+        (1, TcpRefused, "that the server is running", "network path"),
         (1, TcpTimeout, "network path", "that the host is running"),
     ] {
         let mut world = World::new(THREE, 1, 0, move |_, agent, second| {
@@ -272,6 +272,6 @@ fn the_next_step_follows_from_the_error() {
         let (_, warning) = &world.run_until(200).messages[0];
         let step = warning.lines().find(|line| line.starts_with("Next step"));
         let step = step.unwrap();
-        assert!(step.contains(advice) && !step.contains(wrong), "{step}");
+        assert!(step.contains(advice) && !step.contains(wrong), "{warning}");
     }
 }

@@ -5,16 +5,17 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use api_types::failures::IncidentFailure;
 use api_types::incidents::Incident;
-use incident::Write;
 use incident::internal::Engine;
+use incident::{Ms, Write};
 use resource::{Resource, ResourceSet};
 use serde_json::{from_value, json};
 use verdict::internal::{ProbeResult, finding_list, handle_result};
 use verdict::{Mesh, SelfTest, Transition};
 
 use super::agent::{Link, Network, Prober};
-use super::fleet::{Fleet, info};
+use super::fleet::Fleet;
 use crate::internal::{AgentState, Facts, Findings, NetworkState, Pager, PeerPath, Tracker};
 use crate::tests::START;
 
@@ -40,7 +41,11 @@ pub(super) struct World {
     mesh: Mesh,
     probers: BTreeMap<(usize, usize), Prober>,
     pub(super) pings: Vec<PeerPath>,
-    tracker: Tracker,
+    /// Adds to what each scan finds. It receives the second of the story and the time.
+    pub(super) find: fn(&mut Findings, i64, Ms),
+    /// The failures that incidents keep.
+    pub(super) failures: Vec<IncidentFailure>,
+    pub(super) tracker: Tracker,
     pager: Pager,
     resources: Arc<ResourceSet>,
     pub(super) incidents: BTreeMap<u64, Incident>,
@@ -85,8 +90,10 @@ impl World {
             mesh: Mesh::default(),
             probers: BTreeMap::new(),
             pings: Vec::new(),
+            find: |_, _, _| (),
+            failures: Vec::new(),
             tracker: Tracker::default(),
-            pager: Pager::new(Arc::clone(&resources), None),
+            pager: Pager::new(Arc::clone(&resources), Some("https://parallax.example.com")),
             resources,
             incidents: BTreeMap::new(),
             messages: Vec::new(),
@@ -227,7 +234,7 @@ impl World {
         for (name, evaluator) in &self.fleet.evaluators {
             let state = NetworkState {
                 findings: finding_list(evaluator).cloned().unwrap_or_default(),
-                hosting: info(name).hosting,
+                hosting: self.fleet.info(name).hosting,
             };
             findings.inputs.network.insert(name.clone(), state);
             let list = self.fleet.tool_list.clone();
@@ -237,6 +244,7 @@ impl World {
                 .extend(list.map(|list| (name.clone(), list)));
         }
 
+        (self.find)(&mut findings, self.second, self.fleet.now);
         run(self.tracker.handle_scan(&self.fleet, findings));
         self.tracker.handle_timeout(START, self.fleet.now);
     }
@@ -256,7 +264,8 @@ impl World {
                     .record(header.id)
                     .or(self.fleet.stored.get(&header.id))
             {
-                let detail = record.render_detail(|_| true);
+                let mut detail = record.render_detail(|_| true);
+                detail.failures.clone_from(&self.failures);
                 self.incidents.insert(header.id, detail.incident.clone());
                 changed.extend(is_changed.then_some((header.id, Some(detail))));
             }

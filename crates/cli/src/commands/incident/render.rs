@@ -8,6 +8,7 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentList, IncidentMember, IncidentSeverity, TimelineEntry, TimelineEvent,
 };
+use api_types::internal::recovered_at;
 
 use crate::table::{age, columns, join, plural, prose, seconds, table, text};
 use crate::{style, wrap};
@@ -55,7 +56,7 @@ fn list_for_terminal(list: &IncidentList) -> String {
         [
             text(it.id),
             text(&it.severity),
-            text(&it.state),
+            recovered_at(it).map_or_else(|| text(&it.state), |_| "recovering".to_owned()),
             age(it.since, list.as_of),
             duration(it, list.as_of),
             prose(&it.title),
@@ -119,6 +120,16 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
     out
 }
 
+fn recovery(detail: &IncidentDetail) -> Option<String> {
+    let recovered_at = seconds(recovered_at(&detail.incident)?);
+    let closes = detail
+        .closes_at
+        .map_or_else(|| "soon".to_owned(), |at| format!("at {}", seconds(at)));
+    Some(format!(
+        "Recovered at {recovered_at}. Closes {closes} unless the problem returns"
+    ))
+}
+
 /// Returns the labelled lines below an incident's failures.
 fn facts(detail: &IncidentDetail) -> String {
     let incident = &detail.incident;
@@ -132,6 +143,7 @@ fn facts(detail: &IncidentDetail) -> String {
         values.join(", ")
     };
     let facts = [
+        ("Recovery", recovery(detail).unwrap_or_default()),
         ("Snooze", snooze(incident).unwrap_or_default()),
         ("Evidence", prose(&incident.summary)),
         ("Change", prose(incident.relevant_change())),

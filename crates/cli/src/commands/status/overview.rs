@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::StatusDetail;
+use api_types::incidents::Incident;
+use api_types::internal::{StatusDetail, plain_terms};
 use api_types::statuses::OnlyChecks;
 use model::internal::phrase_of_code;
 use model::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{findings, row, verdict_word};
+use super::{findings, row, verdict_word, warnings};
 use crate::api::Error;
 use crate::commands::route::{is_uncovered, uncovered_warning};
 use crate::table::{age, join, plural, prose, table, text};
@@ -33,6 +34,8 @@ enum Urgency {
 pub(super) struct Entry {
     status: StatusDetail,
     only_checks: Option<OnlyChecks>,
+    /// The open incidents that the verdict does not show.
+    warnings: Vec<String>,
 }
 
 impl Entry {
@@ -42,13 +45,23 @@ impl Entry {
         Ok(Self {
             status: <StatusDetail as Deserialize>::deserialize(&json).map_err(invalid)?,
             only_checks: OnlyChecks::deserialize(&json["only_checks"]).ok(),
+            warnings: Vec::new(),
         })
+    }
+
+    pub(super) fn add_warnings(&mut self, incidents: &[Incident]) {
+        self.warnings = warnings::of(&self.status, incidents);
+    }
+
+    fn open_warnings(&self) -> String {
+        Vec::from_iter(self.warnings.iter().map(|warning| format!(" ({warning})"))).concat()
     }
 
     fn urgency(&self) -> Urgency {
         let status = &self.status;
         match status.verdict.known() {
             _ if status.paused => Urgency::Resting,
+            _ if status.is_ignored && self.warnings.is_empty() => Urgency::Resting,
             Some(Verdict::Outage) => Urgency::Outage,
             Some(Verdict::Partial | Verdict::Regional) => Urgency::PartlyDown,
             Some(Verdict::Degraded | Verdict::AuthWalled | Verdict::RateLimited) => {
@@ -67,8 +80,15 @@ impl Entry {
 
     /// Returns what deserves attention apart from the verdict.
     fn notes(&self) -> String {
+        let suspicion = self.status.suspected_since.map(|_| " (failure suspected)");
+        // The other notes would repeat the warnings.
+        if !self.warnings.is_empty() {
+            return self.open_warnings() + suspicion.unwrap_or_default();
+        }
+
         let mut notes = findings::note(&self.status);
-        notes.extend(self.status.suspected_since.map(|_| " (failure suspected)"));
+        notes.extend(self.status.is_ignored.then_some(" (ignored)"));
+        notes.extend(suspicion);
         if let Some(rollout) = &self.status.rollout {
             notes += &format!(" (behind in {})", join(&rollout.behind, ", "));
         }
@@ -104,7 +124,7 @@ impl Entry {
             }
             (Urgency::Warning, _) => return self.notes().trim_start().to_owned(),
             (Urgency::Resting | Urgency::Healthy, _) => text(&status.url),
-            _ => prose(&status.why),
+            _ => prose(&plain_terms(&status.why)),
         };
         detail + &self.notes()
     }
@@ -125,7 +145,8 @@ fn for_pipe(entries: Vec<Entry>) -> String {
     let mut rows = vec![["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"].map(str::to_owned)];
     for entry in entries {
         let [monitor, verdict, scope, since, url, why] = row(&entry.status);
-        let why = why + &prose(&(findings::note(&entry.status) + &entry.mark()));
+        let why =
+            why + &prose(&(findings::note(&entry.status) + &entry.open_warnings() + &entry.mark()));
         rows.push([monitor, verdict, scope, since, url, why]);
     }
     table(&rows)

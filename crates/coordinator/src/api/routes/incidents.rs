@@ -82,7 +82,7 @@ fn list() -> Operation {
         "Only these states, separated by commas: `open`, `acknowledged` or `resolved`",
         text(),
     )
-    .query_param("search", "Only incidents whose title, summary, monitors or timeline contain all these words. A page can be short.", json!({ "type": "string" }))
+    .query_param("search", "Only incidents whose title, summary, monitors, timeline or failing responses contain all these words. A page can be short.", json!({ "type": "string" }))
 .query_param("severity", "Only incidents whose highest severity was this one.", json!({ "type": "string", "enum": ["warning", "critical"] }))
 .query_param("kind", "Only these kinds, separated by commas", text())
     .query_param(

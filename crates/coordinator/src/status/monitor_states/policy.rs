@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use api_types::internal::SlowRegion;
 use model::MonitorSpec;
 use model::monitor::OutageRule;
 use verdict::{Ms, Policy, Rule, Witness};
@@ -91,6 +92,38 @@ impl MonitorStates {
         let state = self.lock();
         let entry = state.monitors.get(monitor)?;
         Some(verdict::internal::usual_round_trips(&entry.evaluator).collect())
+    }
+
+    /// Returns the regions whose latest probes are slow, or `None` if the monitor does not exist.
+    pub(crate) fn slow_regions(
+        &self,
+        monitor: &str,
+        now: Instant,
+    ) -> Option<BTreeMap<String, SlowRegion>> {
+        /// An agent counts as slow for three more probes, which may already be normal.
+        const MIN_FACTOR: f64 = 1.25;
+
+        let state = self.lock();
+        let entry = state.monitors.get(monitor)?;
+        let mut probes =
+            verdict::internal::slow_probes(&entry.evaluator, &state.mesh, self.clock.ms(now));
+        probes.sort_by_key(|(_, took, _)| *took);
+
+        let regions = probes.into_iter().map(|(region, took, usual)| {
+            let (current_ms, usual_ms) = (took as f64, f64::from(usual).round());
+            (
+                region,
+                SlowRegion {
+                    current_ms,
+                    usual_ms,
+                },
+            )
+        });
+        Some(
+            regions
+                .filter(|(_, slow)| slow.current_ms > slow.usual_ms * MIN_FACTOR)
+                .collect(),
+        )
     }
 
     /// Returns the agents that are assigned to a monitor, or `None` if it does not exist.

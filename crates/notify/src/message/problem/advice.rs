@@ -9,9 +9,12 @@ use model::Reason;
 use model::internal::{login, next_step};
 use model::verdict::Verdict;
 
+use self::Advice::{Brief, Local, Routine, Specific};
 use super::{Problem, assess};
 use crate::context::is_about_path;
 
+const CHANGED_TOOLS: &str = "If the change is not intended, roll the server back. If it is, approve it on the incident's page.";
+const HANG: &str = "Check the server's load and dependencies. Is it a cold start?";
 /// What else can cause a timeout.
 const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
                           the monitor's step_timeout to 60s and total_timeout to 90s.";
@@ -41,89 +44,137 @@ const AGENT_NETWORK: &str =
 const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
                        other agents with: parallax agents list";
 
+/// Sentences of advice.
+enum Advice {
+    /// Follows from this fault.
+    Specific(String),
+    /// Fits most faults, or repeats another line. Messages for people omit it.
+    Routine(String),
+    /// Can start with the places that work, up to `, so`. Messages for people have those in another line.
+    Local(&'static str),
+    /// Replaces routine advice in messages for people.
+    Brief(&'static str),
+}
+
 impl Problem<'_> {
     /// Returns what to do first.
     pub(in crate::message) fn next_step(&self) -> String {
+        let all = self.advice().into_iter().filter_map(|advice| match advice {
+            Specific(text) | Routine(text) => Some(text),
+            Local(text) => Some(text.to_owned()),
+            Brief(_) => None,
+        });
+        Vec::from_iter(all).join(" ")
+    }
+
+    /// Like [`Self::next_step`], without routine advice. The result can be empty.
+    pub(in crate::message) fn specific_step(&self) -> String {
+        let specific = self.advice().into_iter().filter_map(|advice| match advice {
+            Specific(text) => Some(text),
+            Routine(_) => None,
+            Brief(text) => Some(text.to_owned()),
+            Local(text) => {
+                let step = text.split_once(", so ").map_or(text, |(_, step)| step);
+                Some(step[..1].to_uppercase() + &step[1..])
+            }
+        });
+        Vec::from_iter(specific).join(" ")
+    }
+
+    fn advice(&self) -> Vec<Advice> {
         let incident = self.incident;
-        let monitor = self.failure.map(|it| &it.monitor);
+        let monitor = self.failure.map(|failure| &failure.monitor);
         let monitor = monitor
             .or(incident.monitors.first())
-            .map_or("NAME", |it| it);
+            .map_or("NAME", String::as_str);
+
         if let Some(rollout) = &self.facts.rollout {
             let regions = names(&rollout.behind, "regions");
-            return format!(
+            return vec![Specific(format!(
                 "Finish the rollout in {regions}, and clear any cache that serves the earlier release."
-            );
+            ))];
         }
         if incident.kind == IncidentKind::Contract {
-            return format!(
-                "If the change is not intended, roll the server back. If it is, approve it on the \
-                 incident's page. To see all of it: parallax contract diff {monitor}"
-            );
+            return vec![
+                Specific(CHANGED_TOOLS.to_owned()),
+                Routine(format!(
+                    "To see all of it: parallax contract diff {monitor}"
+                )),
+            ];
         }
         if is_about_path(incident) {
-            return format!(
-                "{} To compare the regions: parallax status {monitor}",
-                self.path_step()
-            );
+            return vec![
+                Local(self.path_step()),
+                Routine(format!("To compare the regions: parallax status {monitor}")),
+            ];
         }
-        let assessment = assess(incident, &self.facts);
         if let Some(monitor) = self.ended_login {
             let url = self.facts.login_url.as_deref().unwrap_or("URL");
-            return format!(
+            return vec![Specific(format!(
                 "Log in again on the monitor's page, or run: parallax auth login {url} --monitor {monitor}"
-            );
+            ))];
         }
+
+        let assessment = assess(incident, &self.facts);
         if assessment.cause == Cause::AgentsBlocked {
-            return BLOCKED.to_owned();
+            return vec![Specific(BLOCKED.to_owned())];
         }
         if assessment.cause == Cause::Addresses {
-            let step = address_step(incident);
-            return format!("{step} To list the addresses: parallax status {monitor}");
+            return vec![
+                Specific(address_step(incident).to_owned()),
+                Routine(format!("To list the addresses: parallax status {monitor}")),
+            ];
         }
         self.failure_steps(&assessment, monitor)
     }
 
     /// Returns the recent changes to check, and the advice for the probes' error.
-    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> String {
+    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> Vec<Advice> {
         let incident = self.incident;
         let mut steps = Vec::new();
         let deploy = incident.deploy.as_ref();
         let is_expiry = incident.kind == IncidentKind::Expiry;
-        if let Some(deploy) = deploy.filter(|it| it.at <= incident.since && !is_expiry) {
+        if let Some(deploy) = deploy.filter(|deploy| deploy.at <= incident.since && !is_expiry) {
             let version = deploy.version.as_deref().unwrap_or_default();
             let name = format!("{} {version}", deploy.kind);
             let name = name.trim_end();
-            steps.push(format!(
+            steps.push(Routine(format!(
                 "Suspect the {name} first, and undo it if in doubt."
-            ));
+            )));
         }
         if self.facts.edit.is_some() {
-            steps.push("Check the edit of the monitor.".to_owned());
+            steps.push(Routine("Check the edit of the monitor.".to_owned()));
         }
+
         let code = self.reason.map(Reason::as_str);
         let advice = code.or(incident.reason.as_deref()).and_then(next_step);
         if let Some(place) = self.local_place() {
-            steps.extend(
-                local_steps(self.reason, advice, &place)
-                    .into_iter()
-                    .flatten()
-                    .map(str::to_owned),
-            );
+            steps.extend(local_steps(self.reason, advice, &place));
         } else if assessment.part == Part::Login {
-            steps.push(login::NEXT_STEP.to_owned());
+            steps.push(Specific(login::NEXT_STEP.to_owned()));
         } else {
-            steps.extend(advice.map(str::to_owned));
+            // A server that answers some probes is running.
+            let is_running =
+                self.facts.probes.is_some() && self.reason == Some(Reason::Upstream5xx);
+            match advice {
+                Some(text) if is_running => steps.push(Routine(text.to_owned())),
+                _ => steps.extend(error_steps(self.reason, advice)),
+            }
             if self.reason == Some(Reason::HttpTimeoutHeaders) {
-                steps.push(COLD_START.to_owned());
+                steps.push(Routine(COLD_START.to_owned()));
             } else if incident.kind == IncidentKind::Slo {
-                steps.push(format!("Look for timeouts among them. {COLD_START}"));
+                steps.push(Routine(format!(
+                    "Look for timeouts among them. {COLD_START}"
+                )));
             }
         }
+
         if self.reason.is_some() {
-            steps.push(format!("To try it now: parallax monitor probe {monitor}"));
+            steps.push(Routine(format!(
+                "To try it now: parallax monitor probe {monitor}"
+            )));
         }
-        steps.join(" ")
+        steps
     }
 
     /// Returns the first step for slow or lossy paths.
@@ -156,31 +207,51 @@ impl Problem<'_> {
     }
 }
 
-/// Returns the steps for an error that only the agents in `place` get. `advice` is the error's own.
-fn local_steps(
-    reason: Option<Reason>,
-    advice: Option<&'static str>,
-    place: &[Area],
-) -> [Option<&'static str>; 2] {
+/// Divides an error's own advice.
+fn error_steps(reason: Option<Reason>, advice: Option<&str>) -> Vec<Advice> {
     use Reason as R;
 
-    let path = Some(match place {
+    let Some(advice) = advice else {
+        return Vec::new();
+    };
+    match (reason, advice.split_once(". ")) {
+        // The server's words say more than the advice to read them.
+        (Some(R::Server5xx | R::McpRpcError | R::McpInitRejected | R::ToolError), _) => {
+            vec![Routine(advice.to_owned())]
+        }
+        (Some(R::TcpRefused | R::Upstream5xx), Some((meaning, step))) => {
+            vec![Routine(format!("{meaning}.")), Specific(step.to_owned())]
+        }
+        (Some(R::HttpTimeoutHeaders | R::HttpTimeoutBody), _) => {
+            vec![Routine(advice.to_owned()), Brief(HANG)]
+        }
+        _ => vec![Specific(advice.to_owned())],
+    }
+}
+
+/// Returns the steps for an error that only the agents in `place` get. `advice` is the error's own.
+fn local_steps(reason: Option<Reason>, advice: Option<&str>, place: &[Area]) -> Vec<Advice> {
+    use Reason as R;
+
+    let path = Local(match place {
         [Area::Agent(_)] => ONE_AGENT,
         [Area::Provider(_)] => ONE_PROVIDER,
         _ => REGIONAL,
     });
-    match reason {
+    let place_step = match reason {
         // The usual advice for silence is about the server, which works.
-        None | Some(R::TcpTimeout | R::TcpUnreachable) => [path, None],
+        None | Some(R::TcpTimeout | R::TcpUnreachable) => return vec![path],
         Some(R::TlsTimeout | R::HttpTimeoutHeaders | R::HttpTimeoutBody | R::McpSseStalled) => {
-            [path, Some(MTU)]
+            return vec![path, Local(MTU)];
         }
-        Some(R::DnsNxdomain | R::DnsNoData | R::DnsTimeout | R::DnsServfail) => {
-            [advice, Some(CACHED)]
-        }
-        Some(reason) if reason.class() == model::Class::Refused => [advice, Some(SOME_REFUSED)],
-        Some(_) => [advice, Some(OTHER_ADDRESS)],
-    }
+        Some(R::DnsNxdomain | R::DnsNoData | R::DnsTimeout | R::DnsServfail) => CACHED,
+        Some(reason) if reason.class() == model::Class::Refused => SOME_REFUSED,
+        Some(_) => OTHER_ADDRESS,
+    };
+
+    let mut steps = error_steps(reason, advice);
+    steps.push(Local(place_step));
+    steps
 }
 
 /// Returns the first step for a problem of the server's addresses.

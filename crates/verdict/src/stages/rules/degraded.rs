@@ -3,6 +3,7 @@
 use model::verdict::Verdict;
 
 use super::{Memory, Proposal};
+use crate::Ms;
 use crate::labels::{CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Harm, RuleId, Scope};
 use crate::stages::evidence::{Gauge, Measure, Path, Trend};
 use crate::stages::findings::with;
@@ -113,13 +114,16 @@ pub(super) fn mixed_rollout(view: &View, _: &Tally, _: &Memory) -> Option<Propos
     Some(proposal)
 }
 
+/// Returns the latest and the usual duration of an agent's probe in milliseconds, if it is slow.
+pub(crate) fn slow_durations(view: &View, index: usize) -> Option<(Ms, f32)> {
+    let detour = view.paths.get(index).map_or(0, |path| path.detour_ms);
+    let usual = view.ballots[index].latency.before_slowdown()? + f32::from(detour);
+    Some((view.ballots[index].took()?, usual))
+}
+
 /// States the present and the usual duration for the median of the slow agents.
 pub(crate) fn describe_latency(view: &View, tally: &Tally) -> Option<String> {
-    let figures = |(index, _): (usize, _)| {
-        let detour = view.paths.get(index).map_or(0, |it| it.detour_ms);
-        let usual = view.ballots[index].latency.before_slowdown()? + f32::from(detour);
-        Some((view.ballots[index].took()?, usual))
-    };
+    let figures = |(index, _): (usize, _)| slow_durations(view, index);
     let mut all: Vec<_> = view.panel.members(tally.slow).filter_map(figures).collect();
     all.sort_by_key(|it| it.0);
     let (took, usual) = all.get(all.len() / 2)?;

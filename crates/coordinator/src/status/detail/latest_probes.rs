@@ -1,0 +1,85 @@
+//! What the agents' latest probes say about a monitor.
+
+use std::collections::BTreeMap;
+
+use api_types::internal::FailedProbe;
+use model::Outcome;
+
+use super::MonitorDetail;
+use crate::status::monitor_states::FailingPart;
+use crate::status::probe_facts::FailingCheck;
+
+impl MonitorDetail {
+    /// Returns what the check that degrades each agent's latest probe has found, by agent.
+    pub(crate) fn failed_checks(&self) -> BTreeMap<String, String> {
+        let probes = self.last_probes.iter();
+        probes
+            .filter_map(|(agent, probe)| {
+                Some((agent.clone(), probe.facts().failing_check?.finding))
+            })
+            .collect()
+    }
+
+    /// Returns the check that degrades a probe, or else the finding about the tool list.
+    pub(crate) fn failing_check(&self) -> Option<FailingCheck> {
+        let mut probes = self.last_probes.values();
+        let check = probes.find_map(|probe| probe.facts().failing_check);
+        check.or_else(|| {
+            let finding = self.tool_violation.clone()?;
+            Some(FailingCheck { id: None, finding })
+        })
+    }
+
+    /// Returns the HTTP status of the newest probe that failed for the verdict's reason.
+    pub(crate) fn http_status(&self) -> Option<u16> {
+        let reason = self.verdict.reason.as_deref()?.parse().ok()?;
+        let probes = self.last_probes.values();
+        let failed = probes.filter(|probe| probe.outcome.reason() == Some(reason));
+        failed
+            .max_by_key(|probe| probe.observed)?
+            .facts()
+            .http_status
+    }
+
+    /// Returns the agents' latest probes that failed, by agent.
+    pub(crate) fn failed_probes(&self) -> BTreeMap<String, api_types::Lenient<FailedProbe>> {
+        let failed = self.last_probes.iter().filter_map(|(agent, probe)| {
+            let Outcome::Failed(failure) = probe.outcome else {
+                return None;
+            };
+            let failed = FailedProbe {
+                step: failure.step,
+                reason: failure.reason,
+                http_status: probe.facts().http_status,
+                finding: model::internal::without_codes(probe.detail.as_deref()?).to_owned(),
+            };
+            Some((agent.clone(), failed.into()))
+        });
+        failed.collect()
+    }
+
+    /// Returns the issuer and the era from the newest probes that name one.
+    pub(crate) fn failing_part(&self) -> FailingPart {
+        let assigned = self.witnesses.iter();
+        let mut probes: Vec<_> = assigned
+            .filter_map(|it| self.last_probes.get(&it.agent))
+            .collect();
+        probes.sort_by_key(|it| it.observed);
+        let parts = || probes.iter().rev().map(|it| &it.failing_part);
+        FailingPart {
+            issuer: parts().find_map(|it| it.issuer.clone()),
+            working_era: parts().find_map(|it| it.working_era),
+        }
+    }
+
+    /// Returns the notes of the assigned agents' latest probes that succeeded, each with the first
+    /// agent that sent it.
+    pub(crate) fn probe_notes(&self) -> BTreeMap<&str, &str> {
+        let notes = self.witnesses.iter().rev().filter_map(|witness| {
+            let probe = self.last_probes.get(&witness.agent)?;
+            let note = probe.detail.as_deref()?;
+            (probe.outcome == Outcome::Ok).then_some((note, witness.agent.as_str()))
+        });
+        notes.collect()
+    }
+}
