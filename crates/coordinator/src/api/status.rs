@@ -117,12 +117,7 @@ pub(super) async fn build(
     let current = view.verdict;
     let mut evidence = current.evidence;
     let group = evidence.group.take().map(hosting_group);
-    let witnesses = witnesses(
-        evidence,
-        view.witnesses.len(),
-        view.independent,
-        view.quorum,
-    );
+    let assigned = view.witnesses.len();
     let drift = view.contract.as_ref().and_then(contract::drift);
     let flags = present_flags(current.flags, monitor, view.quorum, drift.is_some());
     let wall = telemetry::clock::wall();
@@ -145,7 +140,7 @@ pub(super) async fn build(
         }),
         flags: lenient(flags),
         contract_drift: drift,
-        witnesses,
+        witnesses: witnesses(evidence, assigned, view.independent, view.quorum),
         group,
         load: state.scheduling.budgets.load(&monitor.id),
         credential: credentials.view(&monitor.id, wall),
