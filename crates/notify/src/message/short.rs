@@ -45,11 +45,13 @@ pub(super) fn message(
     let mut message = heading(change, incident, context, &subject, cause.as_deref(), now);
     describe_state(&mut message, change, incident, context, now);
 
-    // The reader of an acknowledgement already has the alert.
+    // The reader of an acknowledgement already has the alert, but the error may have changed.
     let is_explained = !incident.drill && change != Change::Acknowledged;
     if is_explained && is_current {
         problem.describe_briefly(&mut message);
         place::describe_briefly(&mut message, lead, lead_context, now);
+    } else if is_current && !incident.drill {
+        problem.describe_briefly(&mut message);
     } else if is_explained {
         problem.recall(&mut message);
         message.fact(
