@@ -1,4 +1,4 @@
-//! A server that treats its regions differently, and what the team is told about it.
+//! Tests the alerts about a server whose responses differ by region.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -186,8 +186,12 @@ async fn approve_rollout(mesh: &Mesh) {
     let release = Answer::Release("2.0.0", &["list", "order", "search"]);
     mesh.answer("shop", &["eu", "us", "sa"], release);
 
-    let is_behind = |status: &Value| status["rollout"]["behind"] == json!(["ap"]);
-    rig.until("monitors/shop/status", 90, is_behind).await;
+    // A region that has not probed since the release is neither ahead nor behind.
+    let is_rolled_out = |status: &Value| {
+        let rollout = &status["rollout"];
+        rollout["behind"] == json!(["ap"]) && rollout["ahead"] == json!(["eu", "sa", "us"])
+    };
+    rig.until("monitors/shop/status", 90, is_rolled_out).await;
     rig.parallax("contract approve shop").await;
     let is_compared = |status: &Value| status["contract_drift"]["worst"] == "breaking";
     let status = rig.until("monitors/shop/status", 90, is_compared).await;
