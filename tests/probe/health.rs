@@ -69,7 +69,9 @@ async fn health_response_is_checked_against_expectations() {
         ),
         (
             json!({ "assert": [state, backends] }),
-            Some("$.backends_connected is 2, expected at least the value of $.backends_configured"),
+            Some(
+                "$.backends_connected is 2, expected it to be at least the value of $.backends_configured",
+            ),
         ),
     ];
     for (expectations, problem) in table {

@@ -213,9 +213,8 @@ impl Link {
             renews: true,
             sealing_key: sealing_key.to_vec(),
             shows_certificates: true,
-            probe_options: model::MonitorOptions::NAMES
-                .iter()
-                .map(ToString::to_string)
+            probe_options: model::internal::agent_capabilities()
+                .map(str::to_owned)
                 .collect(),
         };
         let message = Some(v1::watch_request::Message::Hello(hello));

@@ -3,9 +3,10 @@
 //! Each expectation is evaluated as a check, so its severity can be overridden like that of any
 //! other check.
 
-mod assertion;
+pub(crate) mod assertion;
 mod condition;
 mod origin;
+mod words;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -187,16 +188,20 @@ fn assertion_problems(assertions: &[Assertion], pointer: &str) -> Vec<FieldError
     }
     for (n, assertion) in assertions.iter().enumerate() {
         if assertion.conditions().all.is_empty() {
-            let detail =
-                "has no condition; add exists, equals, contains, min, max, equals_path or min_path";
+            let detail = "has no condition; add exists, equals, contains, not_contains, min, max, equals_path or min_path";
             problems.push(FieldError::new(format!("{pointer}/assert/{n}"), detail));
         }
-        if let Some(text) = &assertion.contains {
-            validate_length(
-                &format!("{pointer}/assert/{n}/contains"),
-                text,
-                &mut problems,
-            );
+        for (field, text) in [
+            ("contains", &assertion.contains),
+            ("not_contains", &assertion.path.added.not_contains),
+        ] {
+            if let Some(text) = text {
+                validate_length(
+                    &format!("{pointer}/assert/{n}/{field}"),
+                    text,
+                    &mut problems,
+                );
+            }
         }
     }
     problems
@@ -211,7 +216,10 @@ fn validate_length(pointer: &str, text: &str, problems: &mut Vec<FieldError>) {
 
 /// A syntactically valid JSONPath query (RFC 9535).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JsonPath(String);
+pub struct JsonPath {
+    query: String,
+    added: assertion::AddedFields,
+}
 
 /// The error for an invalid JSONPath query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -228,14 +236,14 @@ impl JsonPath {
     /// Returns the query text.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.query
     }
 
     /// Returns the values that the query selects from `value`, in document order (RFC 9535 §2.3).
     #[must_use]
     pub fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
         // The query was validated on construction, so parsing cannot fail.
-        let path = serde_json_path::JsonPath::parse(&self.0);
+        let path = serde_json_path::JsonPath::parse(&self.query);
         path.map(|path| path.query(value).all()).unwrap_or_default()
     }
 }
@@ -256,7 +264,10 @@ impl FromStr for JsonPath {
             return Err(invalid("it may contain at most one `..` and two filters"));
         }
         match serde_json_path::JsonPath::parse(text) {
-            Ok(_) => Ok(Self(text.to_owned())),
+            Ok(_) => Ok(Self {
+                query: text.to_owned(),
+                added: assertion::AddedFields::default(),
+            }),
             Err(error) => Err(invalid(error.message())),
         }
     }
@@ -264,13 +275,13 @@ impl FromStr for JsonPath {
 
 impl fmt::Display for JsonPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.query)
     }
 }
 
 impl Serialize for JsonPath {
     fn serialize<S: serde::Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        out.serialize_str(&self.0)
+        out.serialize_str(&self.query)
     }
 }
 

@@ -89,10 +89,12 @@ pub mod internal {
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
     pub use crate::client::{is_old_revision, lacks_legacy_era};
     pub use crate::durations::{backoff, long_duration, short_duration};
+    pub use crate::expect::assertion::{broken_in_body, describe_assertion};
     pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;
     pub use crate::legacy::{read_summary, without_codes};
     pub use crate::lifetime::certificate_lifetime;
+    pub use crate::monitor::capabilities::{agent_capabilities, required_capabilities};
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};
     pub use crate::monitor::minimal::without_defaults;
@@ -106,7 +108,7 @@ pub mod internal {
     pub use crate::tool_choice::ToolChoice;
     pub use crate::tool_result::{
         AssertionOffer, ERROR_RESULT, ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS,
-        ResultPreview, has_assertion,
+        ResultPreview, TEXT_PATH, has_assertion, quote_result, wrapped_text,
     };
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::widget::{

@@ -2,6 +2,7 @@
 
 mod authorization;
 mod call;
+pub(crate) mod capabilities;
 mod certificate;
 mod contract;
 mod definition;

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::expect::{Assertion, CallExpect};
 
@@ -11,6 +12,26 @@ pub const ERROR_RESULT: &str = "error_result";
 pub const MAX_QUOTE_CHARS: usize = 300;
 /// Maximum number of error results that are reported for one probe.
 pub const MAX_ERROR_RESULTS: usize = 3;
+/// The path of the text of a result's first block.
+pub const TEXT_PATH: &str = "$.content[0].text";
+/// Maximum length of a quote in the description of a failed probe, in characters.
+const MAX_FAILURE_QUOTE_CHARS: usize = 160;
+
+/// Returns the start of a result in one line. The probe's report masks secrets in it later.
+#[must_use]
+pub fn quote_result(text: &str) -> String {
+    let words = Vec::from_iter(text.split_whitespace().take(MAX_FAILURE_QUOTE_CHARS));
+    crate::text::line(&words.join(" "), MAX_FAILURE_QUOTE_CHARS)
+}
+
+/// Returns a result's text if its structured content only repeats it as `{"result": TEXT}`. The Python
+/// SDK does that for every tool that returns a string.
+#[must_use]
+pub fn wrapped_text(result: &Value) -> Option<&str> {
+    let members = result["structuredContent"].as_object()?;
+    let text = members.get("result")?.as_str()?;
+    (members.len() == 1 && result["content"][0]["text"] == text).then_some(text)
+}
 
 /// Returns whether the user has said what a call's result must be. Nothing else then judges it.
 #[must_use]
@@ -64,6 +85,6 @@ impl std::fmt::Debug for ResultPreview {
 pub struct AssertionOffer {
     /// The words that follow "The result", such as `is not empty`.
     pub label: String,
-    /// The assertion. Agents of every release can evaluate it.
+    /// The assertion.
     pub assertion: Assertion,
 }

@@ -247,6 +247,6 @@ impl HealthResponse {
         };
         spec.assertions
             .iter()
-            .find_map(|assertion| assertion.broken(&body))
+            .find_map(|assertion| model::internal::broken_in_body(assertion, &body))
     }
 }

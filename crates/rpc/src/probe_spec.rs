@@ -1,7 +1,7 @@
 //! Converts between a monitor's definition and the message that describes its probe.
 
 use model::monitor::{CallSpec, Secret};
-use model::{MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl};
+use model::{MonitorDefinition, MonitorSpec, Period, TargetUrl};
 use serde_json::Value;
 
 use crate::convert::ConvertError;
@@ -64,11 +64,10 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
     }
 }
 
-/// Returns the options that an agent does not know, and would silently ignore.
+/// Returns the options and the fields of assertions that an agent does not know.
 #[must_use]
 pub fn unknown_options(hello: &v1::WatchHello) -> Vec<&'static str> {
-    let names = MonitorOptions::NAMES.iter().copied();
-    names
+    model::internal::agent_capabilities()
         .filter(|name| !hello.probe_options.iter().any(|it| it == name))
         .collect()
 }

@@ -1,48 +1,96 @@
-//! The released form of an assertion, and its conversion to [`Conditions`].
+//! The released form of an assertion, its JSON, and its conversion to [`Conditions`].
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::JsonPath;
-use super::condition::{Condition, Conditions};
+use super::condition::{Condition, Conditions, Document};
 
 /// An assertion on the values that a JSONPath selects. At least one condition is required. If the
 /// path selects several values, each must meet the conditions. If it selects none, the assertion
 /// fails unless `exists` is false.
+///
+/// Its JSON can also have `json_path` and `not_contains`, which only deserialization can set.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "AssertionFields", into = "AssertionFields")]
+#[schemars(with = "AssertionFields")]
 pub struct Assertion {
-    /// JSONPath (RFC 9535) into the tool call result or health response, for example
-    /// `$.structuredContent.status`.
+    /// JSONPath (RFC 9535) into the tool call result or health response.
     pub path: JsonPath,
     /// If true, the path must select a value. If false, it must select none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exists: Option<bool>,
+    /// The value must equal this JSON value, which may be `null`.
+    pub equals: Option<Value>,
+    /// The value must contain this string.
+    pub contains: Option<String>,
+    /// The value must be a number greater than or equal to this.
+    pub min: Option<f64>,
+    /// The value must be a number less than or equal to this.
+    pub max: Option<f64>,
+    /// The value must equal the first value that this JSONPath selects.
+    pub equals_path: Option<JsonPath>,
+    /// The value must be a number greater than or equal to the first value that this JSONPath
+    /// selects.
+    pub min_path: Option<JsonPath>,
+}
+
+/// The fields that [`Assertion`] cannot gain, because programs construct it.
+///
+/// Its path is its only part with private fields, so the path stores them. They then stay with the
+/// assertion wherever a list of calls is filtered or reordered.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct AddedFields {
+    pub(super) document: Document,
+    pub(super) not_contains: Option<String>,
+}
+
+/// An assertion on the values that a JSONPath selects. It needs `path` or `json_path`, and at least
+/// one condition. If the path selects several values, each must meet the conditions. If it selects
+/// none, the assertion fails unless `exists` is false.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Assertion")]
+struct AssertionFields {
+    /// JSONPath (RFC 9535) into the tool call result or health response, for example
+    /// `$.structuredContent.status`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "JsonPath")]
+    path: Option<JsonPath>,
+    /// JSONPath into the result's `structuredContent`, or else into its first text that is JSON, for
+    /// example `$.status`. The assertion fails if the result has neither.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    json_path: Option<JsonPath>,
+    /// If true, the path must select a value. If false, it must select none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exists: Option<bool>,
     /// The value must equal this JSON value, which may be `null`.
     #[serde(
         default,
         deserialize_with = "present",
         skip_serializing_if = "Option::is_none"
     )]
-    pub equals: Option<Value>,
+    equals: Option<Value>,
     /// The value must contain this string (1 to 512 bytes). A value that is not a string is
     /// searched as JSON text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub contains: Option<String>,
+    contains: Option<String>,
+    /// The value must not contain this string (1 to 512 bytes).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    not_contains: Option<String>,
     /// The value must be a number greater than or equal to this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub min: Option<f64>,
+    min: Option<f64>,
     /// The value must be a number less than or equal to this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub max: Option<f64>,
+    max: Option<f64>,
     /// The value must equal the first value that this JSONPath selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub equals_path: Option<JsonPath>,
+    equals_path: Option<JsonPath>,
     /// The value must be a number greater than or equal to the first value that this JSONPath
     /// selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub min_path: Option<JsonPath>,
+    min_path: Option<JsonPath>,
 }
 
 /// Deserializes a present field as `Some`, so that `null` is distinct from an omitted field.
@@ -50,7 +98,71 @@ fn present<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Value>, D::Erro
     Value::deserialize(input).map(Some)
 }
 
+impl TryFrom<AssertionFields> for Assertion {
+    type Error = &'static str;
+
+    fn try_from(fields: AssertionFields) -> Result<Self, Self::Error> {
+        let (mut path, document) = match (fields.path, fields.json_path) {
+            (Some(path), None) => (path, Document::Whole),
+            (None, Some(path)) => (path, Document::Json),
+            (None, None) => return Err("has no path; add `json_path` or `path`"),
+            (Some(_), Some(_)) => return Err("has both `path` and `json_path`; remove one"),
+        };
+        path.added = AddedFields {
+            document,
+            not_contains: fields.not_contains,
+        };
+
+        Ok(Self {
+            path,
+            exists: fields.exists,
+            equals: fields.equals,
+            contains: fields.contains,
+            min: fields.min,
+            max: fields.max,
+            equals_path: fields.equals_path,
+            min_path: fields.min_path,
+        })
+    }
+}
+
+impl From<Assertion> for AssertionFields {
+    fn from(mut assertion: Assertion) -> Self {
+        let added = std::mem::take(&mut assertion.path.added);
+        let (path, json_path) = match added.document {
+            Document::Whole => (Some(assertion.path), None),
+            Document::Json => (None, Some(assertion.path)),
+        };
+
+        Self {
+            path,
+            json_path,
+            exists: assertion.exists,
+            equals: assertion.equals,
+            contains: assertion.contains,
+            not_contains: added.not_contains,
+            min: assertion.min,
+            max: assertion.max,
+            equals_path: assertion.equals_path,
+            min_path: assertion.min_path,
+        }
+    }
+}
+
 impl Assertion {
+    /// The fields that agents before release 0.8.0 cannot evaluate.
+    pub(crate) const ADDED_FIELDS: [&str; 2] = ["json_path", "not_contains"];
+
+    /// Returns those of [`Self::ADDED_FIELDS`] that are set.
+    pub(crate) fn added_fields(&self) -> impl Iterator<Item = &'static str> {
+        let [json_path, not_contains] = Self::ADDED_FIELDS;
+        let added = &self.path.added;
+        let json_path = (added.document == Document::Json).then_some(json_path);
+        json_path
+            .into_iter()
+            .chain(added.not_contains.is_some().then_some(not_contains))
+    }
+
     pub(super) fn conditions(&self) -> Conditions<'_> {
         let presence = |exists| {
             if exists {
@@ -59,10 +171,12 @@ impl Assertion {
                 Condition::Absent
             }
         };
+        let added = &self.path.added;
         let all = [
             self.exists.map(presence),
             self.equals.as_ref().map(Condition::Equals),
             self.contains.as_deref().map(Condition::Contains),
+            added.not_contains.as_deref().map(Condition::NotContains),
             self.min.map(Condition::Min),
             self.max.map(Condition::Max),
             self.equals_path.as_ref().map(Condition::EqualsPath),
@@ -70,39 +184,34 @@ impl Assertion {
         ];
         Conditions {
             path: &self.path,
+            document: added.document,
             all: all.into_iter().flatten().collect(),
         }
     }
 
-    /// Evaluates the assertion against `value`. Returns a description of the first violation, or
-    /// `None` if the assertion passes. Values in the description are truncated.
+    /// Evaluates the assertion against a tool's result. Returns a description of the first violation,
+    /// or `None` if the assertion passes. Values in the description are truncated.
     #[must_use]
     pub fn broken(&self, value: &Value) -> Option<String> {
-        self.conditions().violation(value)
+        let conditions = self.conditions();
+        let violation = conditions.violation_in_result(value)?;
+        Some(super::words::violation(&conditions, &violation))
     }
+}
+
+/// Like [`Assertion::broken`], for the JSON of a health endpoint. Both kinds of path read all of it.
+#[must_use]
+pub fn broken_in_body(assertion: &Assertion, body: &Value) -> Option<String> {
+    let conditions = assertion.conditions();
+    let violation = conditions.violation(body)?;
+    Some(super::words::violation(&conditions, &violation))
+}
+
+/// Returns an assertion in words that follow "Expect", such as `field status to equal "ok"`.
+#[must_use]
+pub fn describe_assertion(assertion: &Assertion) -> String {
+    super::words::requirement(&assertion.conditions())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn equals_accepts_null() {
-        let source = json!({ "path": "$.error", "equals": null });
-        let assertion: Assertion = serde_json::from_value(source.clone()).unwrap();
-        assert_eq!(assertion.conditions().all.len(), 1);
-        assert_eq!(assertion.broken(&json!({ "error": null })), None);
-        let broken = assertion.broken(&json!({ "error": "disk" }));
-        assert_eq!(
-            broken.as_deref(),
-            Some("$.error is \"disk\", expected null")
-        );
-        // `null` survives serialization, which matters when the spec is stored or sent to agents.
-        assert_eq!(serde_json::to_value(&assertion).unwrap(), source);
-        let empty: Assertion = serde_json::from_value(json!({ "path": "$.error" })).unwrap();
-        assert!(empty.conditions().all.is_empty());
-        let serialized = serde_json::to_value(&empty).unwrap();
-        assert_eq!(serialized, json!({ "path": "$.error" }));
-    }
-}
+mod tests;

@@ -1,17 +1,26 @@
 //! The current form of an assertion, which Parallax validates and evaluates.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 
 use super::JsonPath;
-use crate::text::line;
-
-/// Maximum length of a quoted value, in characters.
-const MAX_QUOTE: usize = 60;
+use crate::tool_result::wrapped_text;
 
 /// The conditions that each value at a path must meet.
 pub(super) struct Conditions<'a> {
     pub(super) path: &'a JsonPath,
+    pub(super) document: Document,
     pub(super) all: Vec<Condition<'a>>,
+}
+
+/// The part of a tool's result that a path reads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Document {
+    #[default]
+    Whole,
+    /// The structured content, or else the first text that is JSON.
+    Json,
 }
 
 /// A requirement on one selected value.
@@ -21,22 +30,65 @@ pub(super) enum Condition<'a> {
     Absent,
     Equals(&'a Value),
     Contains(&'a str),
+    NotContains(&'a str),
     Min(f64),
     Max(f64),
     EqualsPath(&'a JsonPath),
     MinPath(&'a JsonPath),
 }
 
-impl Conditions<'_> {
-    /// Describes the first violation in `document`, if there is one.
-    pub(super) fn violation(&self, document: &Value) -> Option<String> {
-        let path = self.path;
-        let found = path.find(document);
+/// How an assertion failed, with the value that shows it.
+pub(super) enum Violation<'a> {
+    /// The result has no JSON.
+    NoJson(Value),
+    /// The path selects nothing. The value is the nearest one that would enclose it.
+    Missing(Value),
+    /// A selected value does not meet the condition.
+    Unmet(Condition<'a>, Value),
+}
+
+impl<'a> Conditions<'a> {
+    /// Returns the first violation in a tool's result.
+    pub(super) fn violation_in_result(&self, result: &Value) -> Option<Violation<'a>> {
+        match self.document {
+            Document::Whole => self.violation(result),
+            Document::Json => match self.json_of(result) {
+                Some(json) => self.violation(&json),
+                None => Some(Violation::NoJson(result.clone())),
+            },
+        }
+    }
+
+    fn json_of<'r>(&self, result: &'r Value) -> Option<Cow<'r, Value>> {
+        let parse = |text: &str| serde_json::from_str(text).ok().map(Cow::Owned);
+        let structured = &result["structuredContent"];
+        if structured.is_null() {
+            let blocks = result["content"].as_array()?;
+            return blocks
+                .iter()
+                .find_map(|block| parse(block["text"].as_str()?));
+        }
+
+        let Some(text) = wrapped_text(result) else {
+            return Some(Cow::Borrowed(structured));
+        };
+        let inner: Option<Cow<'r, Value>> = parse(text);
+        let selects = |json: &Value| !self.path.find(json).is_empty();
+        if selects(structured) && !inner.as_deref().is_some_and(selects) {
+            return Some(Cow::Borrowed(structured));
+        }
+        inner
+    }
+
+    /// Returns the first violation in `document`.
+    pub(super) fn violation(&self, document: &Value) -> Option<Violation<'a>> {
+        let found = self.path.find(document);
         if self.all.contains(&Condition::Absent) {
-            return (!found.is_empty()).then(|| format!("{path} exists, expected it to be absent"));
+            let value = *found.first()?;
+            return Some(Violation::Unmet(Condition::Absent, value.clone()));
         }
         if found.is_empty() {
-            return Some(format!("{path} does not match any value"));
+            return Some(Violation::Missing(enclosing(self.path, document).clone()));
         }
 
         let mut first: Option<(usize, Condition<'_>)> = None;
@@ -47,12 +99,22 @@ impl Conditions<'_> {
             }
         }
         let (index, condition) = first?;
-        let value = line(&found[index].to_string(), MAX_QUOTE);
-        Some(format!(
-            "{path} is {value}, expected {}",
-            condition.expected()
-        ))
+        Some(Violation::Unmet(condition, found[index].clone()))
     }
+}
+
+/// Returns the value of the longest start of `path` that selects one. A filter ends the search.
+fn enclosing<'v>(path: &JsonPath, document: &'v Value) -> &'v Value {
+    if path.as_str().contains('?') || path.as_str().contains("..") {
+        return document;
+    }
+
+    let mut starts = path.as_str().rmatch_indices(['.', '[']);
+    let found = starts.find_map(|(end, _)| {
+        let start: JsonPath = path.as_str()[..end].parse().ok()?;
+        start.find(document).first().copied()
+    });
+    found.unwrap_or(document)
 }
 
 impl Condition<'_> {
@@ -65,6 +127,7 @@ impl Condition<'_> {
             Self::Absent => unless(&|_| false),
             Self::Equals(expected) => unless(&|value| equal(value, expected)),
             Self::Contains(part) => unless(&|value| as_text(value).contains(part)),
+            Self::NotContains(part) => unless(&|value| !as_text(value).contains(part)),
             Self::Min(min) => unless(&|value| value.as_f64().is_some_and(|number| number >= min)),
             Self::Max(max) => unless(&|value| value.as_f64().is_some_and(|number| number <= max)),
             Self::EqualsPath(path) => match first_at(path) {
@@ -75,20 +138,6 @@ impl Condition<'_> {
                 Some(min) => Self::Min(min).first_violator(values, document),
                 None => unless(&|_| false),
             },
-        }
-    }
-
-    /// Returns the words that follow "expected".
-    fn expected(self) -> String {
-        match self {
-            Self::Exists => "it to exist".to_owned(),
-            Self::Absent => "it to be absent".to_owned(),
-            Self::Equals(value) => line(&value.to_string(), MAX_QUOTE),
-            Self::Contains(part) => format!("it to contain `{}`", line(part, MAX_QUOTE)),
-            Self::Min(min) => format!("at least {min}"),
-            Self::Max(max) => format!("at most {max}"),
-            Self::EqualsPath(path) => format!("it to equal {path}"),
-            Self::MinPath(path) => format!("at least the value of {path}"),
         }
     }
 }

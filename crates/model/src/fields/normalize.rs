@@ -8,12 +8,13 @@ use crate::response::CAPTURE_RESPONSE;
 
 /// Fields whose contents are sent to the target or compared with its responses, so that every
 /// character may be intended.
-const VERBATIM: [&str; 6] = [
+const VERBATIM: [&str; 7] = [
     "arguments",
     "answers",
     "schema",
     "equals",
     "contains",
+    "not_contains",
     "pin",
 ];
 /// Maps in which every value is text.

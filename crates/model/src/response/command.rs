@@ -1,7 +1,8 @@
 //! Writes the `parallax probe` command that repeats a monitor's probe.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use crate::monitor::CallSpec;
 use crate::{MonitorSpec, TargetUrl, text};
 
 /// Maximum size of a command. Options that do not fit are left out.
@@ -58,7 +59,14 @@ pub fn probe_command(spec: &MonitorSpec, tool: Option<&str>) -> String {
     } else {
         format!("parallax probe {}", quote(&url))
     };
-    for option in private_options(spec, tool).into_iter().chain(options(spec)) {
+    let call = spec
+        .calls
+        .iter()
+        .find(|call| Some(call.name.as_str()) == tool);
+    let assertions = call.iter().flat_map(|call| &call.expect.assertions);
+    let assertions = assertions.map(|assertion| option("--assert", &json!(assertion).to_string()));
+    let all = private_options(spec, call).into_iter().chain(assertions);
+    for option in all.chain(options(spec)) {
         if command.len() + option.len() < MAX_COMMAND_BYTES {
             command = command + " " + &option;
         }
@@ -66,9 +74,9 @@ pub fn probe_command(spec: &MonitorSpec, tool: Option<&str>) -> String {
     command
 }
 
-fn private_options(spec: &MonitorSpec, tool: Option<&str>) -> Vec<String> {
+fn private_options(spec: &MonitorSpec, call: Option<&CallSpec>) -> Vec<String> {
     let mut options = Vec::new();
-    if let Some(call) = spec.calls.iter().find(|it| Some(it.name.as_str()) == tool) {
+    if let Some(call) = call {
         options.push(option("--call", &call.name));
         for name in call.arguments.keys() {
             let start = option("--arg", &format!("{name}="));
@@ -143,8 +151,6 @@ fn variable(prefix: &str, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn command(spec: Value, tool: Option<&str>) -> String {
@@ -165,6 +171,19 @@ mod tests {
             let shown = command(json!({ "url": url }), None);
             assert_eq!(shown, "parallax probe \"$MCP_URL\"");
         }
+    }
+
+    #[test]
+    fn repeats_the_assertions_of_the_call() {
+        let assertion = json!({ "json_path": "$.a", "not_contains": "it's" });
+        let calls = json!([{ "name": "find", "expect": { "assert": [assertion] } }]);
+        let spec = json!({ "url": "https://x/", "calls": calls });
+
+        let words = shlex::split(&command(spec, Some("find"))).unwrap();
+        assert_eq!(
+            words[3..],
+            ["--call", "find", "--assert", &assertion.to_string()]
+        );
     }
 
     #[test]

@@ -92,12 +92,12 @@ impl OnDemandRunner {
         let is_basic = spec.authorization.is_none()
             && spec.client_key.is_none()
             && spec.http == HttpVersions::Any;
-        let options = spec.options.for_probe();
+        let options = model::internal::required_capabilities(spec);
         for member in members {
             let agent = &member.location.agent;
             let is_able = (is_basic || self.commands.has_complete_on_demand(agent))
                 && options
-                    .keys()
+                    .iter()
                     .all(|it| self.commands.knows_option(agent, it));
             if matches!(member.availability, Availability::Ready(_)) && !is_able {
                 member.availability = Availability::Unavailable(

@@ -24,7 +24,7 @@ pub(crate) struct Selector {
 impl Selector {
     /// Copies the fields from `spec`.
     pub(crate) fn of(spec: &MonitorDefinition) -> Self {
-        let mut needs = Vec::from_iter(spec.options.for_probe().keys().cloned());
+        let mut needs = Vec::from_iter(model::internal::required_capabilities(spec));
         needs.extend(spec.client_key.as_ref().map(|_| "client_cert".to_owned()));
         Self {
             regions: spec.regions.clone(),

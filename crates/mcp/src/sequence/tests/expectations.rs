@@ -134,7 +134,7 @@ fn checks_results_against_assertions() {
         ),
         (
             json!({ "path": "$.structuredContent.state", "equals": "SICK" }),
-            "is \"HEALTHY\", expected \"SICK\"",
+            "is \"HEALTHY\", expected it to equal \"SICK\"",
         ),
         (
             json!({ "path": "$.structuredContent.state", "contains": "EAL" }),
@@ -142,7 +142,7 @@ fn checks_results_against_assertions() {
         ),
         (
             json!({ "path": "$.structuredContent.state", "contains": "x" }),
-            "expected it to contain `x`",
+            "expected it to contain \"x\"",
         ),
         (
             json!({ "path": "$.structuredContent.up", "min": 2, "max": 2 }),
@@ -162,7 +162,7 @@ fn checks_results_against_assertions() {
         ),
         (
             json!({ "path": "$.structuredContent.up", "min_path": "$.structuredContent.of" }),
-            "expected at least the value of $.structuredContent.of",
+            "expected it to be at least the value of $.structuredContent.of",
         ),
         (
             json!({ "path": "$.structuredContent.of", "min_path": "$.structuredContent.up" }),
@@ -179,11 +179,11 @@ fn checks_results_against_assertions() {
         (json!({ "path": "$.nowhere", "exists": false }), ""),
         (
             json!({ "path": "$.content", "exists": false }),
-            "exists, expected it to be absent",
+            ", expected it to be absent",
         ),
         (
             json!({ "path": "$.nowhere", "equals": null }),
-            "does not match any value",
+            "$.nowhere is missing from",
         ),
     ];
     for (assertion, expected) in table {

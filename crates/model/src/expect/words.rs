@@ -1,0 +1,170 @@
+//! States assertions and their failures in words.
+
+use serde_json::Value;
+
+use super::condition::{Condition, Conditions, Document, Violation};
+use crate::text::line;
+use crate::tool_result::{TEXT_PATH, describes_error, quote_result};
+
+/// Maximum length of a value that the user wrote, in characters.
+const MAX_EXPECTED_CHARS: usize = 60;
+
+/// Describes a failure. The server's value comes early, because messages cut long descriptions.
+pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) -> String {
+    let subject = subject(conditions);
+    match (violation, filter(conditions)) {
+        (Violation::NoJson(result), _) => {
+            format!("the result is {}, expected it to be JSON", quote(result))
+        }
+        (Violation::Missing(value) | Violation::Unmet(_, value), Some(expected)) => {
+            format!("the result is {}, expected it {expected}", quote(value))
+        }
+        (Violation::Missing(value), None) => {
+            format!("{subject} is missing from {}", outline(value))
+        }
+        (Violation::Unmet(condition, value), None) => {
+            let expected = expected(*condition);
+            format!("{subject} is {}, expected it {expected}", quote(value))
+        }
+    }
+}
+
+/// Describes what an assertion requires.
+pub(super) fn requirement(conditions: &Conditions<'_>) -> String {
+    if let Some(expected) = filter(conditions) {
+        return format!("the result {expected}");
+    }
+
+    let all = Vec::from_iter(conditions.all.iter().copied().map(expected));
+    format!("{} {}", subject(conditions), all.join(" and "))
+}
+
+/// Names what a path selects.
+fn subject(conditions: &Conditions<'_>) -> String {
+    let path = conditions.path.as_str();
+    let field = match conditions.document {
+        Document::Whole if path == TEXT_PATH => return "the text".to_owned(),
+        Document::Whole => path.strip_prefix("$.structuredContent"),
+        Document::Json => path.strip_prefix('$'),
+    };
+    let Some(field) = field.filter(|field| field.starts_with(['.', '[']) && !field.contains('?'))
+    else {
+        return line(path, 2 * MAX_EXPECTED_CHARS);
+    };
+
+    let field = field.replace("[\"", ".").replace("\"]", "");
+    let field = line(field.trim_start_matches('.'), MAX_EXPECTED_CHARS);
+    match field.strip_suffix("[0]") {
+        Some("") => "the first item".to_owned(),
+        Some(list) => format!("the first item of {list}"),
+        None => format!("field {field}"),
+    }
+}
+
+/// Returns the words that follow "expected it".
+fn expected(condition: Condition<'_>) -> String {
+    let short = |text: &str| line(text, MAX_EXPECTED_CHARS);
+    match condition {
+        Condition::Exists => "to exist".to_owned(),
+        Condition::Absent => "to be absent".to_owned(),
+        Condition::Equals(value) => format!("to equal {}", short(&value.to_string())),
+        Condition::Contains(part) => format!("to contain \"{}\"", short(part)),
+        Condition::NotContains(part) => format!("not to contain \"{}\"", short(part)),
+        Condition::Min(min) => format!("to be at least {min}"),
+        Condition::Max(max) => format!("to be at most {max}"),
+        Condition::EqualsPath(path) => format!("to equal {path}"),
+        Condition::MinPath(path) => format!("to be at least the value of {path}"),
+    }
+}
+
+/// Like [`expected`], for the JSONPath filters that Parallax suggests or once suggested.
+fn filter(conditions: &Conditions<'_>) -> Option<String> {
+    let path = conditions.path.as_str().strip_suffix(']')?;
+    let words = match (
+        conditions.document,
+        &conditions.all[..],
+        path.split_once("[?")?,
+    ) {
+        (Document::Whole, [Condition::Absent], ("$.content", filter)) => {
+            format!("not to begin with {}", prefix_of(filter)?)
+        }
+        (Document::Whole, [Condition::Exists], ("$.content", filter)) => text_filter(filter)?,
+        (Document::Whole, [Condition::Absent], ("$", filter)) => member_filter(filter)?,
+        _ => return None,
+    };
+    Some(line(&words, 2 * MAX_EXPECTED_CHARS))
+}
+
+fn text_filter(filter: &str) -> Option<String> {
+    if let Some(start) = filter.strip_prefix("length(@.text) > 2 && ") {
+        return (prefix_of(start)? == "\"[\"").then(|| "to be a list that is not empty".to_owned());
+    }
+
+    match filter.strip_prefix("length(@.text) > 0")? {
+        "" => Some("not to be empty".to_owned()),
+        rest => {
+            let prefix = prefix_of(rest.strip_prefix(" && !(")?.strip_suffix(')')?)?;
+            Some(format!("not to be empty or begin with {prefix}"))
+        }
+    }
+}
+
+fn member_filter(filter: &str) -> Option<String> {
+    if filter.contains(['&', '|']) {
+        return None;
+    }
+    if let Some(rest) = filter.strip_prefix("length(@.") {
+        return Some(format!("to have no {}", rest.strip_suffix(") > 0")?));
+    }
+
+    let (name, value) = filter.strip_prefix("@.")?.split_once(" == ")?;
+    Some(format!("not to have {name} equal to {value}"))
+}
+
+/// Returns the quoted prefix of a filter that selects the range of texts with that prefix.
+fn prefix_of(filter: &str) -> Option<&str> {
+    let (first, last) = filter
+        .strip_prefix("@.text >= ")?
+        .split_once(" && @.text < ")?;
+    (first.strip_suffix('"')? == last.strip_suffix("~\"")?).then_some(first)
+}
+
+/// Like [`quote`], without the data of an object or a list, which the user did not ask about.
+fn outline(value: &Value) -> String {
+    match value {
+        Value::Array(items) if !items.is_empty() => format!("a list of length {}", items.len()),
+        Value::Object(members)
+            if !members.is_empty() && !value["content"][0]["text"].is_string() =>
+        {
+            let mut shown = members.clone();
+            shown.retain(|name, _| describes_error(name));
+            if !shown.is_empty() {
+                return quote(&shown.into());
+            }
+            let names = Vec::from_iter(members.keys().map(String::as_str)).join(", ");
+            format!("an object with the fields {}", quote_result(&names))
+        }
+        Value::Null
+        | Value::Bool(_)
+        | Value::Number(_)
+        | Value::String(_)
+        | Value::Array(_)
+        | Value::Object(_) => quote(value),
+    }
+}
+
+/// Quotes a value. A whole result or a content block is quoted by its text.
+fn quote(value: &Value) -> String {
+    let text = if value["type"] == "text" {
+        value["text"].as_str()
+    } else {
+        let blocks = value["content"].as_array().into_iter().flatten();
+        let mut texts = blocks.filter_map(|block| block["text"].as_str());
+        value.as_str().or_else(|| texts.next())
+    };
+
+    match text {
+        Some(text) => format!("\"{}\"", quote_result(text)),
+        None => quote_result(&value.to_string()),
+    }
+}
