@@ -110,7 +110,7 @@ async fn pasted_advice_adds_a_call_and_an_assertion() {
 }
 
 #[tokio::test]
-async fn an_error_result_fails_only_with_an_assertion_on_its_call() {
+async fn an_error_result_fails_only_with_the_option_or_an_assertion_on_its_call() {
     let rig = Rig::with_server().await;
     let probe = format!("parallax probe {} --era legacy", notes_server().await);
 
@@ -118,7 +118,7 @@ async fn an_error_result_fails_only_with_an_assertion_on_its_call() {
     assert!(noted.contains("note call.is_error"), "{noted}");
     paste(
         &rig,
-        &format!("{probe} {} --call dead", line(&noted, "--assert")),
+        &format!("{probe} {} --call dead", line(&noted, "--fail")),
         1,
     )
     .await;

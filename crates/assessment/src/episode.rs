@@ -41,6 +41,16 @@ impl Closure {
             .find(|it| Some(it.code()) == code)
     }
 
+    /// Like [`Self::text`], for a problem with this reason. An edit ends the warning about errors in results
+    /// before any new probe has run.
+    #[must_use]
+    pub fn text_for(self, reason: Option<&str>) -> &'static str {
+        if self == Self::Edited && reason == Some(model::internal::ERROR_RESULT) {
+            return "the monitor was edited, and a page replaces this warning if its new probes fail";
+        }
+        self.text()
+    }
+
     /// Returns the explanation for users.
     #[must_use]
     pub const fn text(self) -> &'static str {

@@ -93,7 +93,8 @@ impl CallResult {
         self.error()
     }
 
-    fn error(&self) -> Option<PlainError> {
+    /// Like [`Self::plain_error`], also for a call with an assertion.
+    pub(crate) fn error(&self) -> Option<PlainError> {
         let structured = parse(&self.structured);
         if let Some(member) = error_json::find(&structured) {
             return Some(PlainError {

@@ -60,7 +60,8 @@ pub mod internal {
     pub use crate::request::WIDGET_TYPE;
     pub use crate::sequence::depth::Depth;
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
-    pub use crate::sequence::reads::{Read, set_reads};
+    pub use crate::sequence::options::PlanOptions;
+    pub use crate::sequence::reads::Read;
     pub use crate::sequence::start::{challenge_request, with_depth};
     pub use crate::sequence::widgets::{
         WidgetBody, WidgetNaming, WidgetRead, WidgetResource, take_widgets, widget_uris,

@@ -17,6 +17,7 @@ mod identity;
 mod input;
 mod listener;
 mod missing_tool;
+pub(crate) mod options;
 mod origins;
 mod outcome;
 pub(crate) mod reads;
@@ -97,6 +98,7 @@ pub struct Sequence {
     /// The resources and prompts to fetch.
     reads: Vec<reads::Read>,
     reads_done: usize,
+    fails_on_error_result: bool,
     widgets: widgets::Widgets,
     server_requests: usize,
     /// Exchanges outside any step: responses to server requests, and cancellation notifications.

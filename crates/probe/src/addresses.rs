@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use dial::{Dialer, Endpoint};
 use mcp::Findings;
+use mcp::internal::PlanOptions;
 use model::report::{AddressReport, Difference, DifferenceKind as Kind};
 use model::{CheckId, Outcome, Report, Step};
 use tokio::task::JoinSet;
@@ -50,8 +51,14 @@ pub(crate) async fn probe_each(
             let (dialer, cancel) = (dialer.clone(), cancel.clone());
             let (job, endpoint) = (single_address_job(job), endpoint.clone().pinned(ip));
             probes.spawn(async move {
-                let sequence =
-                    driver::run_sequence(&dialer, &job, &[], Some(endpoint.clone()), None, &cancel);
+                let sequence = driver::run_sequence(
+                    &dialer,
+                    &job,
+                    PlanOptions::NONE,
+                    Some(endpoint.clone()),
+                    None,
+                    &cancel,
+                );
                 let probed = sequence.await;
                 let challenges = probed.challenges.clone().unwrap_or_default();
                 let report = report::assemble(*probed, None).survey.report;

@@ -8,7 +8,7 @@ use dial::internal::EgressProxy;
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
 use mcp::Sequence;
-use mcp::internal::{Depth, Read};
+use mcp::internal::{Depth, PlanOptions};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -33,15 +33,15 @@ const RESUMPTION_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn survey_with_response(
     dialer: &Dialer,
     job: Job,
-    reads: &[Read],
+    options: &PlanOptions,
     cancel: &CancellationToken,
 ) -> Surveyed {
     // The futures of optional work are boxed in this module. Every probe would otherwise allocate
     // and copy the space that they need.
     match job.authorizer.clone() {
-        None => attempt(dialer, &job, reads, Access::default(), cancel).await,
+        None => attempt(dialer, &job, options, Access::default(), cancel).await,
         Some(authorizer) => {
-            Box::pin(survey_with_token(dialer, job, reads, &authorizer, cancel)).await
+            Box::pin(survey_with_token(dialer, job, options, &authorizer, cancel)).await
         }
     }
 }
@@ -49,7 +49,7 @@ pub(crate) async fn survey_with_response(
 async fn survey_with_token(
     dialer: &Dialer,
     mut job: Job,
-    reads: &[Read],
+    options: &PlanOptions,
     authorizer: &Authorizer,
     cancel: &CancellationToken,
 ) -> Surveyed {
@@ -64,7 +64,7 @@ async fn survey_with_token(
     };
 
     let may_be_stale = access.may_be_stale;
-    let surveyed = attempt(dialer, &job, reads, access, cancel).await;
+    let surveyed = attempt(dialer, &job, options, access, cancel).await;
     if !(may_be_stale && is_token_rejected(&surveyed.survey.report)) {
         return surveyed;
     }
@@ -73,7 +73,7 @@ async fn survey_with_token(
     authorizer.reject();
     let mut job = original_job;
     match authorize(dialer, &mut job, authorizer, cancel).await {
-        Ok(access) => attempt(dialer, &job, reads, access, cancel).await,
+        Ok(access) => attempt(dialer, &job, options, access, cancel).await,
         Err(ended) => report::without_token(job, ended),
     }
 }
@@ -99,7 +99,7 @@ async fn site_outage(
 
     let mut job = job.clone();
     job.plan.calls.clear();
-    let surveyed = attempt(dialer, &job, &[], Access::default(), cancel).await;
+    let surveyed = attempt(dialer, &job, PlanOptions::NONE, Access::default(), cancel).await;
     (surveyed.survey.report.outcome.reason() == Some(Reason::Client4xx)).then_some(surveyed)
 }
 
@@ -132,11 +132,11 @@ fn is_token_rejected(report: &Report) -> bool {
 async fn attempt(
     dialer: &Dialer,
     job: &Job,
-    reads: &[Read],
+    options: &PlanOptions,
     access: Access,
     cancel: &CancellationToken,
 ) -> Surveyed {
-    let (probed, comparison) = collect(dialer, job, reads, access, cancel).await;
+    let (probed, comparison) = collect(dialer, job, options, access, cancel).await;
     report::assemble(*probed, comparison)
 }
 
@@ -144,7 +144,7 @@ async fn attempt(
 pub(crate) async fn collect(
     dialer: &Dialer,
     job: &Job,
-    reads: &[Read],
+    options: &PlanOptions,
     access: Access,
     cancel: &CancellationToken,
 ) -> (Box<Probed>, Option<addresses::Comparison>) {
@@ -154,7 +154,7 @@ pub(crate) async fn collect(
     let has_extra_probes = (job.network.alt_svc && HAS_HTTP3) || job.network.all_addresses;
     let direct = direct.filter(|_| has_extra_probes).cloned();
     let began = now();
-    let mut probed = run_sequence(dialer, job, reads, endpoint, None, cancel).await;
+    let mut probed = run_sequence(dialer, job, options, endpoint, None, cancel).await;
     let mut comparison = None;
     match &direct {
         Some(endpoint) if job.network.alt_svc && HAS_HTTP3 => {
@@ -214,7 +214,7 @@ pub(crate) async fn run_check(
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Survey> {
-    let probed = collect_check(dialer, job, &[], depth, cancel).await?;
+    let probed = collect_check(dialer, job, PlanOptions::NONE, depth, cancel).await?;
     Some(report::assemble(*probed, None).survey)
 }
 
@@ -222,7 +222,7 @@ pub(crate) async fn run_check(
 pub(crate) async fn collect_check(
     dialer: &Dialer,
     mut job: Job,
-    reads: &[Read],
+    options: &PlanOptions,
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Box<Probed>> {
@@ -232,7 +232,7 @@ pub(crate) async fn collect_check(
             .ok()?;
     }
     let endpoint = endpoint(dialer, &job, &job.plan.url);
-    let probed = run_sequence(dialer, &job, reads, endpoint, Some(depth), cancel).await;
+    let probed = run_sequence(dialer, &job, options, endpoint, Some(depth), cancel).await;
     Some(probed)
 }
 
@@ -242,18 +242,20 @@ pub(crate) async fn collect_check(
 pub(crate) fn run_sequence<'a>(
     dialer: &'a Dialer,
     job: &'a Job,
-    reads: &'a [Read],
+    options: &'a PlanOptions,
     endpoint: Option<Endpoint>,
     check: Option<Depth>,
     cancel: &'a CancellationToken,
 ) -> Pin<Box<dyn Future<Output = Box<Probed>> + Send + 'a>> {
-    Box::pin(drive_sequence(dialer, job, reads, endpoint, check, cancel))
+    Box::pin(drive_sequence(
+        dialer, job, options, endpoint, check, cancel,
+    ))
 }
 
 async fn drive_sequence(
     dialer: &Dialer,
     job: &Job,
-    reads: &[Read],
+    options: &PlanOptions,
     endpoint: Option<Endpoint>,
     check: Option<Depth>,
     cancel: &CancellationToken,
@@ -279,7 +281,7 @@ async fn drive_sequence(
         first_id,
         started,
     ));
-    mcp::internal::set_reads(&mut sequence, reads);
+    options.apply(&mut sequence);
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
     let mut received_bytes = 0;

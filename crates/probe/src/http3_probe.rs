@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use dial::{Alpn, Dialer, Endpoint, Origin};
+use mcp::internal::PlanOptions;
 use mcp::{Findings, Plan};
 use model::report::{Alternative, Http3Report};
 use model::{CheckId, Outcome, Step};
@@ -45,7 +46,15 @@ pub(crate) async fn probe(
         job.origin = Origin::Remote;
     }
     let endpoint = endpoint.clone().advertised(host, port);
-    let second = driver::run_sequence(&dialer, &job, &[], Some(endpoint), None, cancel).await;
+    let second = driver::run_sequence(
+        &dialer,
+        &job,
+        PlanOptions::NONE,
+        Some(endpoint),
+        None,
+        cancel,
+    )
+    .await;
     let report = report::assemble(*second, None).survey.report;
     let connection = report.connection;
     Some(Http3Report {

@@ -7,7 +7,7 @@ use auth::internal::LoginCheck;
 use dial::{Alpn, Origin, Proxy};
 use http::HeaderMap;
 use mcp::Plan;
-use mcp::internal::Read;
+use mcp::internal::PlanOptions;
 use model::expect::HealthSpec;
 
 use crate::network::Network;
@@ -19,8 +19,8 @@ use crate::contact::Contact;
 pub struct Extras {
     /// The login check.
     pub login: Option<LoginCheck>,
-    /// The resources and prompts to fetch.
-    pub reads: Vec<Read>,
+    /// What the monitor adds to the plan.
+    pub options: PlanOptions,
     /// Whether to check the era that the probe did not use, unless the user chose one.
     pub checks_other_era: bool,
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
-use mcp::internal::Read;
+use mcp::internal::PlanOptions;
 use mcp::{Findings, ToolCall};
 use model::internal::login::{ONLY_VERSION_2, is_challenge, is_failure};
 use model::report::StepReport;
@@ -29,14 +29,14 @@ pub(crate) async fn survey(
     extras: &Extras,
     cancel: &CancellationToken,
 ) -> Surveyed {
-    let reads = &extras.reads;
+    let options = &extras.options;
 
     if let Some(login) = &extras.login {
         let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let run = Run {
             dialer,
             login,
-            reads,
+            options,
             deadline,
             cancel,
         };
@@ -46,14 +46,14 @@ pub(crate) async fn survey(
             Box::pin(run.without_credential(job)).await
         }
     } else {
-        driver::survey_with_response(dialer, job, reads, cancel).await
+        driver::survey_with_response(dialer, job, options, cancel).await
     }
 }
 
 struct Run<'a> {
     dialer: &'a Dialer,
     login: &'a LoginCheck,
-    reads: &'a [Read],
+    options: &'a PlanOptions,
     deadline: Instant,
     cancel: &'a CancellationToken,
 }
@@ -61,7 +61,7 @@ struct Run<'a> {
 impl Run<'_> {
     /// The login decides the outcome.
     async fn without_credential(&self, job: Job) -> Surveyed {
-        let (mut surveyed, mut checked) = self.visit(job.clone(), self.reads).await;
+        let (mut surveyed, mut checked) = self.visit(job.clone(), self.options).await;
         let mut call = None;
         if checked.is_none() && is_admitted(&surveyed.survey.report) {
             let (visit, login) =
@@ -106,7 +106,7 @@ impl Run<'_> {
     /// The monitor's own credential decides the outcome, and the login can only degrade it.
     async fn with_credential(&self, job: Job) -> Surveyed {
         let mut surveyed =
-            driver::survey_with_response(self.dialer, job.clone(), self.reads, self.cancel).await;
+            driver::survey_with_response(self.dialer, job.clone(), self.options, self.cancel).await;
 
         let survey = &mut surveyed.survey;
         if survey.report.outcome.reason().is_none() {
@@ -156,15 +156,15 @@ impl Run<'_> {
         let absent = || ToolCall::new(ABSENT_TOOL, serde_json::Map::new());
         anonymous.plan.calls = vec![call.cloned().unwrap_or_else(absent)];
 
-        let (visit, checked) = self.visit(anonymous, &[]).await;
+        let (visit, checked) = self.visit(anonymous, PlanOptions::NONE).await;
         (visit.survey.report, checked)
     }
 
     /// Probes as a new user, and checks the login if the server asks for one.
-    async fn visit(&self, mut job: Job, reads: &[Read]) -> (Surveyed, Option<CheckedLogin>) {
+    async fn visit(&self, mut job: Job, options: &PlanOptions) -> (Surveyed, Option<CheckedLogin>) {
         job.examines_walls = false;
         let (mut probed, comparison) =
-            driver::collect(self.dialer, &job, reads, Access::default(), self.cancel).await;
+            driver::collect(self.dialer, &job, options, Access::default(), self.cancel).await;
         let challenges = probed.challenges.take().unwrap_or_default();
         let mut surveyed = report::assemble(*probed, comparison);
         let report = &mut surveyed.survey.report;

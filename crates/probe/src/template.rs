@@ -6,7 +6,7 @@ use std::sync::Arc;
 use auth::internal::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use mcp::internal::Read;
+use mcp::internal::PlanOptions;
 use mcp::{ClientInfo, Plan, ToolCall};
 use model::expect::HealthSpec;
 use model::internal::Usage;
@@ -75,7 +75,7 @@ impl Template {
             checks_widgets: definition.options.widgets,
             extras: Extras {
                 login: definition.options.login_check.then(|| login_check(spec)),
-                reads: Read::all(&definition.options),
+                options: PlanOptions::of(&definition.options),
                 checks_other_era: false,
             },
             address_check_settings: address_check_settings(definition),

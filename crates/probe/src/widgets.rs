@@ -18,7 +18,7 @@ use std::net::IpAddr;
 
 use dial::Dialer;
 use dial::internal::RebindingGuard;
-use mcp::internal::{Depth, Read, WidgetNaming, WidgetResource, take_widgets};
+use mcp::internal::{Depth, PlanOptions, Read, WidgetNaming, WidgetResource, take_widgets};
 use model::Report;
 use model::internal::{Widget, WidgetReport, WidgetState};
 use model::target::MAX_URL_BYTES;
@@ -58,13 +58,16 @@ pub async fn check_widgets(
     reduced.plan.known = job.plan.known;
     reduced.plan.lists.clear();
     reduced.plan.expect.tools.clear();
-    let reads = Vec::from_iter(known.keys().map(|uri| Read::resource(uri)));
+    let options = PlanOptions {
+        reads: known.keys().map(|uri| Read::resource(uri)).collect(),
+        ..PlanOptions::default()
+    };
 
     let mut check = WidgetCheck::default();
     let session = Box::pin(driver::collect_check(
         dialer,
         reduced,
-        &reads,
+        &options,
         Depth::Widgets,
         cancel,
     ));

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use serde_json::{Value, json};
 use support::mesh::{Agent, Coordinator};
+use testbed::receivers::{Receiver, Service};
 use tokio::net::TcpListener;
 
 use super::{Browser, api, create_key, read};
@@ -162,6 +163,49 @@ async fn error_without_the_flag_warns_until_it_is_ignored_or_asserted() {
     spec["calls"][0]["expect"] = json!({ "assert": [status["error_results"][0]["assertion"]] });
     api(&coordinator, "PUT", "monitors/docs", spec).await;
     browser.until("/ui/incidents", "/ui/incidents/2").await;
+    assert_eq!(
+        read(&coordinator, "incidents/2").await["severity"],
+        "critical"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_button_replaces_the_warning_with_a_page_that_quotes_the_server() {
+    const BUTTON: &str = "/ui/monitors/docs/page-on-errors?incident=1";
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let (mut spec, is_dead) = notes_server().await;
+    is_dead.store(true, Ordering::Relaxed);
+    spec["calls"] = json!([{ "name": "list_notes" }]);
+    api(&coordinator, "PUT", "monitors/docs", spec).await;
+    let chat = Receiver::start(Service::Slack).await.unwrap();
+    api(&coordinator, "PUT", "channels/chat", chat.channel()).await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    support::wait::until(180, "the warning", async || {
+        read(&coordinator, "incidents").await["incidents"][0].is_object()
+    })
+    .await;
+    browser.until("/ui/incidents/1", BUTTON).await;
+    let until_sent = async |text: &str| {
+        let is_sent = async || {
+            chat.messages()
+                .iter()
+                .any(|message| message.json.to_string().contains(text))
+        };
+        support::wait::until(90, text, is_sent).await;
+    };
+    until_sent("run: parallax monitor edit docs --fail-on-error-result").await;
+
+    browser.submit(BUTTON, &[("action", "save")]).await;
+    until_sent("a page replaces this warning").await;
+    until_sent("CRITICAL").await;
+    browser.until("/ui/incidents", "/ui/incidents/2").await;
+    browser
+        .until("/ui/incidents/2", "--fail-on-error-result")
+        .await;
+    browser
+        .until("/ui/incidents/2", &format!("{ERROR} for [redacted]"))
+        .await;
     assert_eq!(
         read(&coordinator, "incidents/2").await["severity"],
         "critical"

@@ -48,7 +48,8 @@ impl Detector for ResultDetector {
                 ResultState::Errors { since, errors, .. } => {
                     let tools = Vec::from_iter(errors.iter().map(|error| error.tool.clone()));
                     let headline = format!("returns errors from {}", names(&tools, "tools"));
-                    let condition = warning(ERROR_RESULT, headline, summary(errors), *since);
+                    let condition =
+                        warning(ERROR_RESULT, headline, summary(monitor, errors), *since);
                     Some(Detection::new(
                         engine,
                         subject,
@@ -62,23 +63,13 @@ impl Detector for ResultDetector {
     }
 }
 
-fn summary(errors: &[ErrorResult]) -> String {
-    let mut sentences = Vec::from_iter(
-        errors
-            .iter()
-            .map(|error| format!("The tool {}", error.sentence())),
-    );
-    let concrete = errors.iter().find_map(|error| {
-        let assertion = serde_json::to_string(error.assertion.as_ref()?).ok()?;
-        Some(format!(
-            "To be paged for this, add this assertion to the call of {}: {assertion}",
-            error.tool
-        ))
-    });
-    sentences.push(concrete.unwrap_or_else(|| {
-        "To be paged for this, add an assertion with text that only a working result has: \
-         {\"path\":\"$.content[0].text\",\"contains\":\"TEXT\"}"
-            .to_owned()
-    }));
-    sentences.join(". ")
+/// Quotes the errors. The command has no character that a chat service changes.
+fn summary(monitor: &str, errors: &[ErrorResult]) -> String {
+    let sentences = errors
+        .iter()
+        .map(|error| format!("The tool {}. ", error.sentence()));
+    let quotes = String::from_iter(sentences);
+    format!(
+        "{quotes}To be paged for this, run: parallax monitor edit {monitor} --fail-on-error-result"
+    )
 }

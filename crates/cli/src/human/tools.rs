@@ -90,13 +90,9 @@ fn error_advice(error: &ErrorResult, canvas: Canvas) -> String {
         "A monitor only warns about this error from {}.",
         text(&error.tool)
     );
-    let Some(option) = error.assertion.as_ref().and_then(assert_option) else {
-        let fix = "To get an assertion that pages, use --show-result while the tool works.";
-        return paragraph(&format!("{problem} {fix}"), canvas);
-    };
     pasteable(
         &format!("{problem} To fail and page, add:"),
-        &option,
+        "--fail-on-error-result",
         canvas,
     )
 }

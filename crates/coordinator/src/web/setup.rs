@@ -17,6 +17,7 @@ mod maintenance;
 mod monitor;
 mod note;
 pub(super) mod oauth;
+mod remedy;
 mod results;
 mod route;
 mod slo;
@@ -63,6 +64,10 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route("/ui/monitors/{name}/edit", form(monitor::edit))
         .route("/ui/monitors/{name}/clone", form(monitor::clone))
         .route("/ui/monitors/{name}/ignore", form(ignore::confirm))
+        .route(
+            "/ui/monitors/{name}/page-on-errors",
+            form(remedy::page_on_errors),
+        )
         .merge(oauth::routes())
         .route("/ui/monitors/{name}/yaml", form(yaml::edit))
         .route("/ui/monitors/{name}/delete", form(delete::monitor))

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use model::internal::quote_result;
 use model::{CheckId, Era, Reason, Severity, Step, json_schema};
 use serde_json::Value;
 
@@ -38,9 +39,7 @@ impl Sequence {
             return Ok(());
         };
         let has_assertion = model::internal::has_assertion(&call.expect);
-        self.findings
-            .call_results
-            .push(CallResult::new(&call.name, has_assertion, result));
+        let kept = CallResult::new(&call.name, has_assertion, result);
 
         let (id, step) = (CheckId::CallExpected, Step::ToolsCall);
         // Capture first, even if the result is wrong. Cleanup calls need these values to delete
@@ -57,6 +56,15 @@ impl Sequence {
                 ));
             }
         }
+
+        if self.fails_on_error_result
+            && let Some(error) = kept.error()
+        {
+            let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
+            return Err(Fault::new(Reason::ToolError, CheckId::CallIsError, detail));
+        }
+        self.findings.call_results.push(kept);
+
         let (mut problem, mut is_validated) = (None, true);
         if let Some(schema) = &call.expect.schema {
             let content = result.get("structuredContent").unwrap_or(&Value::Null);

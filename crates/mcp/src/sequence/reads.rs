@@ -22,8 +22,7 @@ pub struct Read {
 
 impl Read {
     /// Returns a monitor's requests, in the order of their steps.
-    #[must_use]
-    pub fn all(options: &MonitorOptions) -> Vec<Self> {
+    pub(super) fn all(options: &MonitorOptions) -> Vec<Self> {
         let resources = options.read_resources.iter().map(|uri| Self::resource(uri));
         let prompts = options.get_prompts.iter().map(|it| {
             let params = json!({ "name": it.name, "arguments": it.arguments });
@@ -105,11 +104,6 @@ fn split_secrets(uri: &str) -> (String, Vec<&str>) {
         .map(|it| it.split_once('=').map_or(it, |pair| pair.1));
     let secrets = values.chain(user.into_iter().flat_map(|it| it.split(':')));
     (name, secrets.filter(|it| !it.is_empty()).collect())
-}
-
-/// Sets the requests of a sequence that has just been created.
-pub fn set_reads(sequence: &mut Sequence, reads: &[Read]) {
-    sequence.reads = reads.to_vec();
 }
 
 impl Sequence {

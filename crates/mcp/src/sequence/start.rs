@@ -118,6 +118,7 @@ impl Sequence {
             skips_trials: false,
             reads: Vec::new(),
             reads_done: 0,
+            fails_on_error_result: false,
             widgets: widgets::Widgets::default(),
             server_requests: 0,
             side_exchanges: BTreeMap::new(),
@@ -128,12 +129,15 @@ impl Sequence {
         if sequence.may_change_era() && era == Era::Legacy {
             sequence.detection = Detection::Running;
         }
-        let first = match (era, transport) {
-            (Era::Modern, _) => Step::Discover,
-            (Era::Legacy, Transport::StreamableHttp) => Step::Initialize,
-            (Era::Legacy, Transport::HttpSse) => Step::Stream,
-        };
-        sequence.start(first, now);
+        sequence.start(first_step(era, transport), now);
         sequence
+    }
+}
+
+const fn first_step(era: Era, transport: Transport) -> Step {
+    match (era, transport) {
+        (Era::Modern, _) => Step::Discover,
+        (Era::Legacy, Transport::StreamableHttp) => Step::Initialize,
+        (Era::Legacy, Transport::HttpSse) => Step::Stream,
     }
 }

@@ -34,6 +34,10 @@ pub struct MonitorOptions {
     /// credential, a bot challenge and a rate limit. Default: false.
     #[serde(skip_serializing_if = "Not::not")]
     pub page_on_refusal: bool,
+    /// Whether a tool's result that is plainly an error fails the probe, although it does not set
+    /// `isError`. Default: false, and such results only warn.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub fail_on_error_result: bool,
     /// Applications that must accept the tool list. A known problem in one of them, or hidden text,
     /// degrades the monitor. `claude` also applies the network rules of Claude's connectors.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -69,6 +73,7 @@ impl Default for MonitorOptions {
             display_name: None,
             login_check: false,
             page_on_refusal: false,
+            fail_on_error_result: false,
             required_clients: BTreeSet::new(),
             max_tool_tokens: None,
             read_resources: Vec::new(),
@@ -99,6 +104,7 @@ impl MonitorOptions {
         "display_name",
         "login_check",
         "page_on_refusal",
+        "fail_on_error_result",
         "required_clients",
         "max_tool_tokens",
         "read_resources",

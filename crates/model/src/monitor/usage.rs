@@ -63,6 +63,7 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("login_check", Probing, &[OnDemand, Local]),
     ("read_resources", Probing, &[OnDemand, Local]),
     ("get_prompts", Probing, &[OnDemand, Local]),
+    ("fail_on_error_result", Probing, &[OnDemand, Local]),
     ("widgets", Probing, &[Local]),
     // Agents do not review tool lists.
     ("required_clients", Bookkeeping, &[Local]),

@@ -88,11 +88,16 @@ impl ResultHistory {
     /// Applies the monitor's calls. `is_edited` means that its probes differ from the earlier ones.
     pub fn handle_calls(&mut self, calls: &[CallSpec], is_edited: bool) {
         if is_edited || calls.iter().all(|call| has_assertion(&call.expect)) {
-            *self = Self {
-                state: ResultState::Off,
-                ..Self::default()
-            };
+            self.handle_edit();
         }
+    }
+
+    /// Discards the results, because the monitor's probes now differ from the earlier ones.
+    pub fn handle_edit(&mut self) {
+        *self = Self {
+            state: ResultState::Off,
+            ..Self::default()
+        };
     }
 
     /// Ages the errors. Call it for every probe, because one that fails earlier has no results.

@@ -8,6 +8,9 @@ use crate::monitor_file;
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct OptionArgs {
+    /// Fail if a tool's result is plainly an error, although it does not set isError
+    #[arg(long, help_heading = "Expectations")]
+    fail_on_error_result: bool,
     /// Check that a new user can begin a login. Without a credential, a 401 is then expected
     #[arg(long, help_heading = "Expectations")]
     login_check: bool,
@@ -53,6 +56,7 @@ impl OptionArgs {
         options.read_resources.clone_from(&self.read_resource);
         options.get_prompts.clone_from(&self.get_prompt);
         options.widgets = self.widgets;
+        options.fail_on_error_result = self.fail_on_error_result;
         options
     }
 

@@ -108,6 +108,7 @@ impl MonitorStates {
     pub(crate) fn record_probe_edit(&self, monitor: &str) {
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
             verdict::internal::handle_probe_edit(&mut entry.evaluator);
+            entry.results.handle_edit();
         }
     }
 

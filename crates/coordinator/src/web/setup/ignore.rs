@@ -1,6 +1,5 @@
 //! The form that ignores one warning, and the section of a monitor's form that lists them all.
 
-use api_types::monitors::ManagedBy;
 use axum::Extension;
 use axum::extract::Path;
 use model::MonitorOptions;
@@ -9,6 +8,7 @@ use pages::internal::Input;
 use serde_json::json;
 
 use super::monitor::{self, Stored};
+use super::remedy;
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
 use crate::web::form::typed::joined;
@@ -51,7 +51,7 @@ pub(super) fn apply(form: &Form<'_>, options: &mut MonitorOptions) -> Result<(),
 
 /// Ignores the warning in the parameter `kind`, and returns to the one in `incident`.
 pub(super) async fn confirm(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
-    let (mut form, stored) = monitor::open(&visit, &name, "ignore").await?;
+    let (mut form, stored) = remedy::open(&visit, &name, "ignore").await?;
     let kind: WarningKind = visit
         .query
         .get("kind")
@@ -61,18 +61,12 @@ pub(super) async fn confirm(Extension(visit): Extension<Visit>, Path(name): Path
     form.content.title = format!("Ignore {kind} warnings for {name}");
     form.content.intro = EFFECT;
     form.content.buttons = vec![("save", "Ignore for this monitor")];
-    if !form.content.action.is_empty() {
-        form.content.action = visit.url(&form.content.action, &["kind", "incident"]);
-    }
-    if let Ok(id) = visit.query.get("incident").parse::<u64>() {
-        form.content.parent = (format!("/ui/incidents/{id}"), format!("Incident #{id}"));
-    }
     if kind == WarningKind::ToolChanges {
         form.row([
             field(TOOLS, "Only for these tools", Input::Text, TOOLS_HINT).with_default("All tools"),
         ]);
     }
-    if stored.monitor.managed_by != ManagedBy::Api || json!(stored.monitor)["source"].is_string() {
+    if remedy::has_file(&stored) {
         form.content
             .warnings
             .push(line_to_add(&stored.spec.options, kind));
