@@ -106,7 +106,10 @@ async fn pasted_advice_adds_a_call_and_an_assertion() {
         call["arguments"],
         json!({ "year": "2026", "query": "<value>" })
     );
-    assert_eq!(call["expect"]["assert"][0]["contains"], r#""status":"ok""#);
+    assert_eq!(
+        call["expect"]["assert"][0],
+        json!({ "json_path": "$.status", "equals": "ok" })
+    );
 }
 
 #[tokio::test]

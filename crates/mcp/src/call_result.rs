@@ -2,6 +2,7 @@
 
 mod error_json;
 mod error_text;
+mod json_start;
 mod offers;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,12 @@ pub struct CallResult {
     /// The text of each content block. Other blocks have their type instead.
     blocks: Vec<String>,
     starts_with_text: bool,
+    /// Whether the last of the blocks may be incomplete.
+    is_cut: bool,
+    /// Whether that block was JSON before it was cut.
+    is_cut_json: bool,
+    /// Whether the structured content only repeats the text.
+    is_wrapped: bool,
     /// The JSON of `structuredContent`, or nothing.
     structured: String,
 }
@@ -63,13 +70,19 @@ impl CallResult {
             }
         }
 
+        let last = result["content"][blocks.len().saturating_sub(1)]["text"].as_str();
+        let is_json = |text| serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
         Self {
             tool: model::text::line(tool, 128),
             has_assertion,
             blocks,
             starts_with_text: result["content"][0]["text"].is_string(),
+            is_cut: room == 0,
+            is_cut_json: room == 0 && last.is_some_and(is_json),
+            is_wrapped: model::internal::wrapped_text(result).is_some(),
             structured: result
                 .get("structuredContent")
+                .filter(|value| !value.is_null())
                 .map(json_start)
                 .unwrap_or_default(),
         }

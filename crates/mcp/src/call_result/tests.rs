@@ -82,13 +82,29 @@ fn accepts_results_that_only_mention_errors() {
 }
 
 #[test]
-fn every_offer_accepts_the_working_result_and_rejects_the_dead_one() {
+fn the_offers_accept_the_working_result_and_reject_the_dead_one() {
     let structured = |value| json!({ "content": [], "structuredContent": value });
+    let wrapped =
+        |body| json!({ "content": text(body)["content"], "structuredContent": { "result": body } });
     let pairs = [
         (text(r#"[{"key": "OPS"}]"#), text("[]")),
         (text(r#"[{"key": "OPS"}]"#), text("Failed to list projects")),
         (text("Found 3 notes"), text("Error looking up notes")),
         (text("42"), text("")),
+        (text("42"), text("Error: no database")),
+        (text(r#"{"status":"green"}"#), text(r#"{"status":"red"}"#)),
+        (
+            text(r#"{"status":"ok","api":{"status":"ok"}}"#),
+            text(r#"{"status":"down","api":{"status":"ok"}}"#),
+        ),
+        (
+            wrapped(r#"{"total": 0, "variables": []}"#),
+            wrapped("All connection attempts failed"),
+        ),
+        (
+            wrapped(r#"{"api": {"version": "3.1"}, "overall_status": "healthy"}"#),
+            wrapped(r#"{"api": {"error": "refused"}, "overall_status": "healthy"}"#),
+        ),
         (
             text(r#"{"status": "ok"}"#),
             text(r#"{"status": "degraded"}"#),
@@ -104,11 +120,28 @@ fn every_offer_accepts_the_working_result_and_rejects_the_dead_one() {
     ];
     for (working, dead) in pairs {
         let offers = read(&working).offers();
-        assert!(!offers.is_empty(), "{working}");
-        for offer in offers {
-            assert_eq!(offer.assertion.broken(&working), None);
-            assert!(offer.assertion.broken(&dead).is_some(), "{offer:?} {dead}");
-        }
+        let rejects = |result| {
+            offers
+                .iter()
+                .any(|offer| offer.assertion.broken(result).is_some())
+        };
+        assert!(!rejects(&working) && rejects(&dead), "{offers:?} {dead}");
+    }
+}
+
+#[test]
+fn no_offer_rejects_an_ordinary_change() {
+    for (first, later) in [
+        (json!({ "jobs": [{ "id": 1 }] }), json!({ "jobs": [] })),
+        (json!({ "status": "idle" }), json!({ "status": "busy" })),
+        (
+            json!({ "users": { "ann": {} } }),
+            json!({ "users": { "bo": {} } }),
+        ),
+    ] {
+        let offers = read(&text(&first.to_string())).offers();
+        assert_eq!(offers.len(), 1);
+        assert_eq!(offers[0].assertion.broken(&text(&later.to_string())), None);
     }
 }
 
@@ -132,6 +165,7 @@ fn judges_the_recorded_results_of_real_servers() {
         if case["is_sound"] != call.plain_error().is_none() {
             misjudged.push((case["case"].as_str(), call.text()));
         }
+        assert_eq!(case["is_sound"], !call.offers().is_empty(), "{case}");
         for offer in call.offers() {
             assert_eq!(offer.assertion.broken(&case["result"]), None);
         }
@@ -146,11 +180,30 @@ fn quotes_only_the_members_about_the_error() {
 }
 
 #[test]
-fn offers_nothing_that_an_error_object_would_meet() {
-    for working in [
-        r#"{"status":"green"}"#,
-        r#"{"status":"ok","api":{"status":"ok"}}"#,
+fn every_sound_result_gets_an_offer_that_it_meets() {
+    let rows = Vec::from_iter((0..2000).map(|id| json!({ "id": id, "note": "a \"}, b" })));
+    let large = json!({ "count": 2000, "rows": rows });
+    for result in [
+        text(""),
+        text("[]"),
+        text("{}"),
+        text("{'a': 1}"),
+        text(r#"{"message": "pong", "error": null}"#),
+        text("12:00 Error: full\n12:01 cleaned"),
+        text(&"word ".repeat(MAX_BYTES)),
+        text(&large.to_string()),
+        text(&format!("{large}\nShowing 2000 of 9000")),
+        json!({ "content": [], "structuredContent": large }),
+        json!({ "content": [] }),
+        json!({ "content": [{ "type": "image", "data": "" }] }),
     ] {
-        assert_eq!(read(&text(working)).offers(), []);
+        let offers = read(&result).offers();
+        assert!(!offers.is_empty(), "{result}");
+        for offer in offers {
+            assert_eq!(offer.assertion.broken(&result), None);
+        }
     }
+
+    let offers = read(&text(&large.to_string())).offers();
+    assert_eq!(offers[0].label, "is not empty: rows has an item");
 }
