@@ -92,19 +92,10 @@ async fn regions_timeouts_and_assertions_are_saved_and_shown_again() {
     .await;
     edit(
         &browser,
-        &[
-            ("step_timeout", "20s"),
-            ("expect/tools", "a, b"),
-            ("expected_text", "old"),
-        ],
+        &[("step_timeout", "20s"), ("expect/tools", "a, b")],
     )
     .await;
-    assert_eq!(
-        edit(&browser, &[("expected_text", "ok"), ("regions", "eu")])
-            .await
-            .0,
-        303
-    );
+    assert_eq!(edit(&browser, &[("regions", "eu")]).await.0, 303);
     // A form of an older release has none of these fields.
     let page = browser.page(PATH).await;
     assert!(
@@ -118,7 +109,54 @@ async fn regions_timeouts_and_assertions_are_saved_and_shown_again() {
     assert_eq!(spec["step_timeout"], "20s");
     assert_eq!(spec["regions"], json!(["eu"]));
     assert_eq!(spec["expect"]["tools"], json!(["a", "b"]));
-    let own = json!({ "path": "$.content[0].text", "contains": "ok" });
-    assert_eq!(spec["calls"][0]["expect"]["assert"], json!([other, own]));
+    assert_eq!(spec["calls"][0]["expect"]["assert"], json!([other]));
     assert_eq!(edit(&browser, &[("step_timeout", "2h")]).await.0, 422);
+}
+
+#[tokio::test]
+async fn rows_edit_assertions_and_keep_those_that_they_cannot_express() {
+    let (coordinator, browser) = start().await;
+    let filter = r#"$.content[?@.text >= "Error" && @.text < "Error~"]"#;
+    let suggested = json!({ "path": filter, "exists": false });
+    let assertions = json!([
+        suggested,
+        { "json_path": "$.status", "equals": "ok" },
+        { "path": "$.content[0].text", "contains": "old" },
+    ]);
+    let calls = json!([{ "name": "search", "expect": { "assert": assertions } }]);
+    let spec = json!({ "url": URL.1, "calls": calls });
+    api(&coordinator, "PUT", "monitors/docs", spec).await;
+    let page = browser.page(PATH).await;
+    for shown in [
+        "not to begin with &#34;Error",
+        r#"value="status""#,
+        r#"value="old""#,
+    ] {
+        assert!(page.contains(shown), "{shown}: {page}");
+    }
+
+    let mut form = vec![
+        URL,
+        hidden(&page, "generation"),
+        ("calls/0/assert/0/condition", "keep"),
+        ("calls/0/assert/1/field", "db.rows"),
+        ("calls/0/assert/1/condition", "min"),
+        ("calls/0/assert/1/value", "2"),
+        ("calls/0/assert/2/condition", ""),
+        ("calls/0/assert/new/value", "<b>denied"),
+        ("fail_on_error_result", "true"),
+    ];
+    let refused = browser.post(PATH, &form).await.body;
+    assert!(refused.contains("Choose a condition") && refused.contains("&#60;b&#62;denied"));
+
+    form.push(("calls/0/assert/new/condition", "not_contains"));
+    browser.submit(PATH, &form).await;
+    let spec = &read(&coordinator, "monitors/docs").await["spec"];
+    let expected = json!([
+        suggested,
+        { "json_path": "$.db.rows", "min": 2.0 },
+        { "path": "$.content[0].text", "not_contains": "<b>denied" },
+    ]);
+    assert_eq!(spec["calls"][0]["expect"]["assert"], expected);
+    assert_eq!(spec["fail_on_error_result"], true);
 }

@@ -5,6 +5,7 @@ mod advanced;
 mod agent;
 mod alerts;
 mod arguments;
+mod assertions;
 mod calls;
 mod channel;
 pub(super) mod coverage;

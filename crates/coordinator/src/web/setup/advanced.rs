@@ -1,4 +1,4 @@
-//! The folded section of a monitor's form: regions, timeouts and assertions.
+//! The folded section of a monitor's form: regions, timeouts and limits.
 
 use model::monitor::CallSpec;
 use model::{MonitorDefinition, MonitorSpec, Period};
@@ -22,6 +22,7 @@ const TIMEOUTS: [(&str, &str, &str); 3] = [
 ];
 const REQUIRED_TOOLS: &str = "expect/tools";
 const MAX_TOTAL: &str = "expect/max_total";
+/// A field of the form of release 0.7.0, which a replica of that release can still serve.
 const CONTAINS: &str = "expected_text";
 
 const fn timeouts(spec: &mut MonitorSpec) -> [&mut Period; 3] {
@@ -32,7 +33,7 @@ const fn timeouts(spec: &mut MonitorSpec) -> [&mut Period; 3] {
     ]
 }
 
-/// Returns the only kind of assertion that the form edits.
+/// Returns the assertion that [`CONTAINS`] edits.
 fn assertion(text: &str) -> Value {
     json!({ "path": "$.content[0].text", "contains": text })
 }
@@ -72,7 +73,7 @@ pub(super) fn describe(stored: &MonitorDefinition, values: &mut Fields) {
 pub(super) fn declare(form: &mut Form<'_>, defaults: &MonitorDefinition) {
     let text = |name, label, hint| field(name, label, Input::Text, hint);
     form.section(
-        "Regions, timeouts and assertions",
+        "Regions, timeouts and limits",
         "The defaults suit most servers.",
     )
     .is_folded = true;
@@ -103,14 +104,13 @@ pub(super) fn declare(form: &mut Form<'_>, defaults: &MonitorDefinition) {
             "Names, separated by commas.",
         )
         .with_default("None"),
-        text(CONTAINS, "Text that the first call must return", "").with_default("Any"),
         text(MAX_TOTAL, "Longest acceptable probe", "Such as 2s.").with_default("No limit"),
     ]);
 }
 
 /// Applies the section to `spec`, whose calls must be set. A form of release 0.5.0 lacks it.
 pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failure> {
-    if !form.values.has(CONTAINS) {
+    if !form.values.has(MAX_TOTAL) {
         return Ok(());
     }
     let mut defaults = MonitorDefinition::new(spec.url.clone());
@@ -125,6 +125,13 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failu
     if !form.is_untouched(REQUIRED_TOOLS) {
         spec.expect.tools = form.read_list(REQUIRED_TOOLS)?;
     }
+    if form.values.has(CONTAINS) {
+        apply_expected_text(form, spec)?;
+    }
+    Ok(())
+}
+
+fn apply_expected_text(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failure> {
     // Another call may have become the first.
     let current = spec
         .calls

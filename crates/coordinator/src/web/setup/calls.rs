@@ -2,19 +2,25 @@
 
 use std::sync::LazyLock;
 
+use model::MonitorOptions;
 use model::internal::MAX_CALLS;
 use model::monitor::CallSpec;
 use pages::internal::Input;
 use serde_json::json;
 
 use super::arguments::{Arguments, Tool};
+use super::assertions::AssertionRows;
 use super::results::{TrialResults, add_assertions};
 use crate::web::failure::Failure;
 use crate::web::form::{Form, field, options};
 
-/// Maximum total size of the arguments that are shown. URL encoding can triple it, and the form must
+/// Maximum total size of the arguments and assertions that are shown. URL encoding can triple it, and the form must
 /// stay within its own limit.
 const MAX_SHOWN_BYTES: usize = 16 << 10;
+/// The checkbox for the option of this name.
+pub(super) const FAILS_ON_ERRORS: &str = "fail_on_error_result";
+/// A browser does not send a checkbox that is cleared, so this field shows that the form had it.
+const SHOWS_FAILS_ON_ERRORS: &str = "shows_fail_on_error_result";
 /// With more tools than this, a name is typed.
 const MAX_LISTED_TOOLS: usize = 500;
 
@@ -22,18 +28,21 @@ const MAX_LISTED_TOOLS: usize = 500;
 struct Row {
     name: String,
     arguments: Arguments,
-    assertions: String,
+    offers: String,
+    assertions: AssertionRows,
 }
 
 static ROWS: LazyLock<[Row; MAX_CALLS]> = LazyLock::new(|| {
     std::array::from_fn(|n| Row {
         name: format!("calls/{n}/name"),
-        assertions: format!("calls/{n}/assertions"),
+        offers: format!("calls/{n}/assertions"),
+        assertions: AssertionRows::new(&format!("calls/{n}/assert")),
         arguments: Arguments::new(format!("calls/{n}/arguments")),
     })
 });
 static NEW_ARGUMENTS: LazyLock<Arguments> =
     LazyLock::new(|| Arguments::new("arguments".to_owned()));
+static NEW_ASSERTIONS: LazyLock<AssertionRows> = LazyLock::new(|| AssertionRows::new("assert"));
 
 /// Removes the characters that a browser drops or changes in a field.
 fn one_line(text: &str) -> String {
@@ -100,17 +109,46 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
         } else {
             name.hint += " Its arguments are too long for this form; use parallax monitor edit.";
         }
-        if model::internal::has_assertion(&call.expect) {
-            name.hint += " Its saved assertions are under Edit as YAML.";
+        if call.expect.schema.is_some() {
+            name.hint += " Its schema is under Edit as YAML.";
         }
         form.row([name].into_iter().chain(fields));
         let called = form.get(&row.name).to_owned();
-        results.declare(form, &called, &row.assertions);
+        results.declare(form, &called, &row.offers, &call.expect.assertions);
+        row.assertions
+            .declare(form, &call.expect.assertions, &mut remaining);
     }
 
     declare_new(form, stored, tools);
     let called = form.get("tool").to_owned();
-    results.declare(form, &called, "assertions");
+    results.declare(form, &called, "assertions", &[]);
+    if !called.is_empty() {
+        NEW_ASSERTIONS.declare(form, &[], &mut remaining);
+    }
+    if !called.is_empty() || !stored.is_empty() {
+        declare_error_results(form);
+    }
+}
+
+fn declare_error_results(form: &mut Form<'_>) {
+    let check = Input::Checks(options([("true", "Page me for them")]));
+    let hint = "Otherwise they only warn, and only for a call without an assertion.";
+    form.row([field(
+        FAILS_ON_ERRORS,
+        "Results that read like errors",
+        check,
+        hint,
+    )]);
+    form.content
+        .hidden
+        .push((SHOWS_FAILS_ON_ERRORS.to_owned(), "true".to_owned()));
+}
+
+/// Applies the choice about results that read like errors, if the form had it.
+pub(super) fn apply_error_results(form: &Form<'_>, options: &mut MonitorOptions) {
+    if form.values.has(SHOWS_FAILS_ON_ERRORS) || form.values.has(FAILS_ON_ERRORS) {
+        options.fail_on_error_result = form.get(FAILS_ON_ERRORS) == "true";
+    }
 }
 
 fn declare_new(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
@@ -190,6 +228,7 @@ pub(super) fn read(form: &mut Form<'_>, stored: &[CallSpec]) -> Result<Vec<CallS
                 arguments,
                 ..CallSpec::new(name)
             };
+            call.expect.assertions = NEW_ASSERTIONS.read(form, &[])?;
             add_assertions(form, "assertions", &mut call)?;
             added.push(Entered {
                 call,
@@ -240,7 +279,8 @@ fn edited(form: &Form<'_>, stored: &[CallSpec]) -> Result<Vec<Entered>, Failure>
                 call.arguments = arguments;
             }
         }
-        add_assertions(form, &row.assertions, &mut call)?;
+        call.expect.assertions = row.assertions.read(form, &call.expect.assertions)?;
+        add_assertions(form, &row.offers, &mut call)?;
         calls.push(Entered {
             call,
             fields: [&row.name, &row.arguments.json],

@@ -54,6 +54,9 @@ impl Stored {
         if spec.options.login_check {
             values.add("login_check", "true");
         }
+        if spec.options.fail_on_error_result {
+            values.add(calls::FAILS_ON_ERRORS, "true");
+        }
         if spec.options.widgets {
             values.add("widgets", "true");
         }
@@ -217,6 +220,7 @@ fn read(
     spec.options.login_check = form.get("login_check") == "true";
     spec.options.widgets = form.get("widgets") == "true";
     spec.calls = calls::read(form, &spec.calls)?;
+    calls::apply_error_results(form, &mut spec.options);
     advanced::apply(form, spec.spec_mut())?;
     ignore::apply(form, &mut spec.options)?;
     credential::apply(form, &mut spec)?;

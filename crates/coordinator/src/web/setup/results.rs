@@ -1,6 +1,7 @@
 //! Shows what a call returned in a form's trial, and offers assertions on it.
 
 use model::CheckId;
+use model::expect::Assertion;
 use model::internal::{AssertionOffer, ResultPreview};
 use model::monitor::CallSpec;
 use pages::internal::Input;
@@ -45,7 +46,13 @@ impl TrialResults {
     }
 
     /// Adds the next result of `tool`, and the field `name` with the assertions that are chosen or offered.
-    pub(super) fn declare(&mut self, form: &mut Form<'_>, tool: &str, name: &'static str) {
+    pub(super) fn declare(
+        &mut self,
+        form: &mut Form<'_>,
+        tool: &str,
+        name: &'static str,
+        stored: &[Assertion],
+    ) {
         let mut offers = chosen(form, name).unwrap_or_default();
         if let Some(position) = self.0.iter().position(|result| result.tool == tool) {
             let mut result = self.0.remove(position);
@@ -56,7 +63,9 @@ impl TrialResults {
             let output = Input::Output(Vec::from_iter(lines).join("\n"));
             form.row([field("", "Its result", output, "")]);
 
-            result.offers.retain(|offer| !offers.contains(offer));
+            result
+                .offers
+                .retain(|offer| !offers.contains(offer) && !stored.contains(&offer.assertion));
             offers.extend(result.offers);
         }
 
@@ -67,8 +76,7 @@ impl TrialResults {
                     model::text::line(&offer.label, 120),
                 )
             });
-            let hint =
-                "Optional. An assertion replaces the warning about results that read like errors.";
+            let hint = "Suggested from this result.";
             form.row([field(
                 name,
                 "Page unless the result",
