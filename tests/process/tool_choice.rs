@@ -7,7 +7,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use serde_json::{Value, json};
 use support::process::binary;
-use support::rig::Rig;
+use support::rig::{ALLOW, Rig};
 use support::terminal::{self, Caller};
 use tokio::net::TcpListener;
 use tokio::process::Command;
@@ -90,17 +90,36 @@ async fn pasted_advice_adds_a_call_and_an_assertion() {
     let tried = paste(&rig, line(&probed, "parallax probe"), 0).await;
     assert!(tried.contains("salaries"), "{tried}");
 
-    let add = format!("parallax monitor add {target} --name notes --no-wait");
-    let added = paste(&rig, &add, 0).await;
-    assert!(!format!("{probed}{tried}{added}").contains(TOKEN));
-    paste(&rig, line(&added, "parallax probe"), 0).await;
-    paste(&rig, line(&added, "parallax monitor edit"), 0).await;
+    let add = format!(
+        "{} --name first --no-wait",
+        line(&tried, "parallax monitor add")
+    );
+    paste(&rig, &add, 0).await;
 
-    let edit = format!("parallax monitor edit notes {}", line(&tried, "--assert"));
-    paste(&rig, &edit, 0).await;
-    line(&paste(&rig, &edit, 0).await, "unchanged");
+    let _agent = rig.agent("eu", "eu/a", &ALLOW).await;
+    let added = paste(
+        &rig,
+        &format!("parallax monitor add {target} --name notes"),
+        0,
+    )
+    .await;
+    let dead = "parallax monitor edit notes --call dead --fail-on-error-result --try";
+    let refused = paste(&rig, dead, 1).await;
+    assert!(refused.contains(r#"{"success":false}"#), "{refused}");
+    assert_eq!(rig.get("monitors/notes").await["spec"]["calls"], json!([]));
 
-    let call = &rig.get("monitors/notes").await["spec"]["calls"][0];
+    let saved = paste(&rig, line(&added, "parallax monitor edit"), 0).await;
+    assert!(!format!("{probed}{tried}{added}{saved}").contains(TOKEN));
+    let edit = line(&saved, "parallax monitor edit");
+    paste(&rig, edit, 0).await;
+    line(&paste(&rig, edit, 0).await, "unchanged");
+
+    let [first, notes] = [
+        rig.get("monitors/first").await,
+        rig.get("monitors/notes").await,
+    ];
+    assert_eq!(first["spec"]["calls"], notes["spec"]["calls"]);
+    let call = &notes["spec"]["calls"][0];
     assert_eq!(call["name"], TOOL);
     assert_eq!(
         call["arguments"],
@@ -136,12 +155,60 @@ async fn an_error_result_fails_only_with_the_option_or_an_assertion_on_its_call(
         paste(&rig, &format!("{probe} {options}"), code).await;
     }
 
+    let absent = r#"--assert '{"json_path":"$.by","exists":false}' --severity call.expected=note"#;
+    let noted = paste(
+        &rig,
+        &format!("{probe} {sound} --arg key={TOKEN} {absent}"),
+        0,
+    )
+    .await;
+    assert!(
+        noted.contains("field by is") && !noted.contains(TOKEN),
+        "{noted}"
+    );
+
     let plain = paste(&rig, &format!("{probe} {sound} -o json"), 0).await;
     assert!(!plain.contains("salaries") && !plain.contains("listed_tools"));
     let full = format!("{probe} {sound} -o json --show-result --list-tools");
     let full: Value = serde_json::from_str(&paste(&rig, &full, 0).await).unwrap();
     assert_eq!(full["call_results"][0]["tool"], TOOL);
     assert_eq!(full["listed_tools"][0]["read_only"], false);
+}
+
+#[tokio::test]
+async fn a_trial_needs_a_key_that_could_save_it_and_hides_results_from_a_restricted_one() {
+    let rig = Rig::start(&[]).await;
+    let _agent = rig.agent("eu", "eu/a", &ALLOW).await;
+    rig.put(json!({ "url": notes_server().await, "era": "legacy" }))
+        .await;
+    rig.until_up().await;
+
+    let edit = r#"parallax monitor edit docs --call="-it's \$(echo notes)" --try --api-key-file"#;
+    for (name, scopes, code, expected) in [
+        ("prober", json!(["read", "probe"]), 4, "scope write"),
+        ("team", json!(["read", "probe", "write"]), 0, "changed"),
+    ] {
+        let request = json!({ "name": name, "scopes": scopes, "monitors": ["docs"] });
+        let key = rig.call("POST", "keys", &request).await.json();
+        std::fs::write(rig.path(name), key["key"].as_str().unwrap()).unwrap();
+
+        let text = paste(&rig, &format!("{edit} {}", rig.path(name)), code).await;
+        assert!(
+            text.contains(expected) && !text.contains("salaries"),
+            "{text}"
+        );
+    }
+
+    for change in ["--era modern", "-H Host:other.example"] {
+        let run = rig
+            .cli()
+            .run(&format!("monitor edit docs --try {change}"))
+            .await;
+        assert!(
+            run.status != 0 && run.text().contains("cannot be changed in a trial"),
+            "{run:?}"
+        );
+    }
 }
 
 #[tokio::test]

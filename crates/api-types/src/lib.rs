@@ -81,6 +81,7 @@ pub mod summary;
 mod time;
 mod tool_latency;
 pub mod transitions;
+mod trial;
 mod uptime_report;
 mod witness_errors;
 
@@ -118,6 +119,7 @@ pub mod internal {
     pub use crate::status_detail::{FailedProbe, FailingShare, SlowRegion, StatusDetail};
     pub use crate::step_time::StepTime;
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
+    pub use crate::trial::MonitorTrial;
     pub use crate::uptime_report::{
         Availability, MonitorReport, Outage, RegionLatency, ReportLatency, UptimeReport,
     };

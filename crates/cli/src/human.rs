@@ -5,6 +5,7 @@ mod advice;
 mod auth;
 mod drift;
 mod network;
+pub(crate) mod next_command;
 pub(crate) mod tools;
 mod waterfall;
 

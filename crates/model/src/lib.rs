@@ -105,10 +105,10 @@ pub mod internal {
     pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
     pub use crate::round_trip::round_trip_us;
     pub use crate::setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
-    pub use crate::tool_choice::ToolChoice;
+    pub use crate::tool_choice::{ToolChoice, slow_call};
     pub use crate::tool_result::{
         AssertionOffer, ERROR_RESULT, ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS,
-        ResultPreview, TEXT_PATH, has_assertion, quote_result, wrapped_text,
+        ResultPreview, TEXT_PATH, describes_error, has_assertion, quote_result, wrapped_text,
     };
     pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
     pub use crate::widget::{

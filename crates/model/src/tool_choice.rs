@@ -1,9 +1,14 @@
 //! Helps a user choose a tool to call.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use crate::{Report, Step};
+
+/// A trial call that takes this long gets a note.
+const SLOW_CALL: Duration = Duration::from_secs(2);
 const MAX_SUGGESTIONS: usize = 3;
 /// Words in the names of tools that usually answer without their back end.
 const LOCAL_WORDS: [&str; 10] = [
@@ -79,6 +84,28 @@ impl ToolChoice {
         let mut words = self.name.split(['_', '-', '.']);
         words.any(|word| LOCAL_WORDS.contains(&word))
     }
+}
+
+/// Returns a note about the slowest call of a trial, if a monitor should perhaps not repeat it.
+#[must_use]
+pub fn slow_call(report: &Report) -> Option<String> {
+    let calls = report
+        .steps
+        .iter()
+        .filter(|step| step.step == Step::ToolsCall);
+    let slowest = calls.max_by_key(|step| step.total_us)?;
+    let (tool, took) = (
+        slowest.tool.as_ref()?,
+        Duration::from_micros(slowest.total_us),
+    );
+
+    (took >= SLOW_CALL).then(|| {
+        format!(
+            "The call of {} took {:.1} s, so it may be costly for the server. Every agent repeats it in every probe; prefer a faster tool.",
+            crate::text::line(tool, 64),
+            took.as_secs_f64()
+        )
+    })
 }
 
 #[cfg(test)]

@@ -24,6 +24,16 @@ pub fn quote_result(text: &str) -> String {
     crate::text::line(&words.join(" "), MAX_FAILURE_QUOTE_CHARS)
 }
 
+/// Returns whether a member of an object with this name can describe an error.
+#[must_use]
+pub fn describes_error(name: &str) -> bool {
+    const PARTS: [&str; 7] = [
+        "status", "error", "message", "msg", "detail", "reason", "cause",
+    ];
+    let name = name.to_ascii_lowercase();
+    PARTS.iter().any(|part| name.contains(part))
+}
+
 /// Returns a result's text if its structured content only repeats it as `{"result": TEXT}`. The Python
 /// SDK does that for every tool that returns a string.
 #[must_use]
@@ -64,7 +74,7 @@ impl ErrorResult {
 }
 
 /// The start of a result, for the person who asked for the probe. It must not be logged or stored.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ResultPreview {
     /// Name of the tool.
     pub tool: String,
@@ -81,7 +91,7 @@ impl std::fmt::Debug for ResultPreview {
 }
 
 /// An assertion that a user can add to a call.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AssertionOffer {
     /// The words that follow "The result", such as `is not empty`.
     pub label: String,

@@ -9,6 +9,7 @@ mod login;
 mod probe;
 mod probe_options;
 pub(super) mod settings;
+mod trial;
 
 use clap::{Args, Subcommand};
 use http::StatusCode;

@@ -32,6 +32,9 @@ pub(crate) struct ToolDetails {
     pub(crate) suggestions: Option<Vec<ToolChoice>>,
     #[serde(skip)]
     pub(crate) errors: Vec<ErrorResult>,
+    /// A sentence about a call that is too slow to repeat in every probe.
+    #[serde(skip)]
+    pub(crate) slow_call: Option<String>,
 }
 
 /// A tool that the server lists.
@@ -69,6 +72,7 @@ impl ToolDetails {
     pub(crate) fn new(survey: &Survey, results: &CallResults, shown: Shown) -> Self {
         let mut details = Self {
             errors: results.errors().to_vec(),
+            slow_call: model::internal::slow_call(&survey.report),
             ..Self::default()
         };
         if shown.results {

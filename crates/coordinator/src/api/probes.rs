@@ -18,9 +18,11 @@ use super::keys::{Caller, restricted_key};
 use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem, parse_spec};
 use super::query::{Query, quoted};
+use super::trials::Draft;
 use crate::diagnostics::on_demand::{
     self, AgentSelection, MAX_PER_REGION, MAX_TIMEOUT, MonitorRun, OVERHEAD, OnDemandError,
 };
+use crate::state::AppState;
 
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of names in `agents`.
@@ -55,24 +57,6 @@ pub(super) async fn probe_monitor(
     Err(no_agent(&monitor))
 }
 
-/// An unsaved edit of a monitor, with markers for its stored secrets. Only the web UI adds this request
-/// extension, after a dry run has shown that the key could save the edit.
-#[derive(Debug, Clone)]
-pub(crate) struct Draft(pub(crate) MonitorSpec);
-
-impl Draft {
-    /// Replaces the calls, headers, expectations and timeouts of `stored`. The destination of its secrets and its token stays the same.
-    fn apply_to(mut self, stored: &mut MonitorSpec) -> Result<(), Problem> {
-        self.0.keep_secrets(Some(stored)).map_err(Problem::fields)?;
-        (stored.calls, stored.headers) = (self.0.calls, self.0.headers);
-        stored.expect = self.0.expect;
-        stored.step_timeout = self.0.step_timeout;
-        stored.call_timeout = self.0.call_timeout;
-        stored.total_timeout = self.0.total_timeout;
-        Ok(())
-    }
-}
-
 /// Probes a monitor on demand, with its secrets, and returns the reports.
 pub(super) async fn report_on_monitor(
     State(state): Shared,
@@ -81,25 +65,42 @@ pub(super) async fn report_on_monitor(
     query: Result<Query, Problem>,
     draft: Option<Extension<Draft>>,
 ) -> Result<axum::Json<MonitorProbe>, Problem> {
-    let monitor = state.store.monitor(&parse_id(&id)?).await?;
-    let mut monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
-    if let Some(Extension(draft)) = draft {
-        draft.apply_to(&mut monitor.spec)?;
+    let draft = draft.map(|Extension(draft)| draft);
+    Ok(axum::Json(
+        run_monitor(&state, &caller, &id, query, draft).await?,
+    ))
+}
+
+/// Probes a monitor, with the changes of `draft` if there is one.
+pub(super) async fn run_monitor(
+    state: &AppState,
+    caller: &Caller,
+    id: &str,
+    query: Result<Query, Problem>,
+    draft: Option<Draft>,
+) -> Result<MonitorProbe, Problem> {
+    let monitor = state.store.monitor(&parse_id(id)?).await?;
+    let monitor = monitor.ok_or_else(|| Problem::no_monitor(id))?;
+    let (assignments, credentials) = (&state.scheduling.assignments, &state.monitors.credentials);
+    let mut definition = assignments.options.definition(&monitor);
+    if let Some(draft) = draft {
+        draft.apply_to(&mut definition)?;
     }
+
     let query = query?;
     let regions = query.get("regions").unwrap_or_default().split(',');
     let regions = regions.map(str::trim).filter(|name| !name.is_empty());
     let run = MonitorRun {
         monitor: &monitor,
+        definition,
         regions: regions.map(str::to_owned).collect(),
         timeout: query.value("timeout", parse_timeout)?,
         may_write: caller.may_write,
     };
-    let (assignments, credentials) = (&state.scheduling.assignments, &state.monitors.credentials);
     let runner = &state.diagnostics.on_demand_runner;
     let found = runner.run_monitor(caller.as_str(), run, assignments, credentials);
     let (probe, notes) = found.await?.ok_or_else(|| no_agent(&monitor))?;
-    Ok(axum::Json(MonitorProbe::new(probe, notes)))
+    Ok(MonitorProbe::new(probe, notes))
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {

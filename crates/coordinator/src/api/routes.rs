@@ -19,8 +19,8 @@ use api_types::agents::{AgentListDetail, Token, TokenRequest};
 use api_types::contract::{ApprovalRequest, LockFile};
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
-use api_types::internal::ObservedHistory;
 use api_types::internal::ReviewedContract;
+use api_types::internal::{MonitorTrial, ObservedHistory};
 use api_types::peers::PeerMatrix;
 use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use api_types::summary::Summary;
@@ -66,7 +66,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance::operations());
-    all.extend([probe(), monitor_probe(), monitor_reports()]);
+    all.extend([probe(), monitor_probe(), monitor_reports(), monitor_trial()]);
     all.extend(super::traces::operations());
     all.extend(contracts());
     all.extend(resources::operations());
@@ -232,6 +232,24 @@ fn monitor_reports() -> Operation {
     )
     .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
     .response::<MonitorProbe>(OK)
+    .errors(&[StatusCode::CONFLICT, INVALID])
+}
+
+fn monitor_trial() -> Operation {
+    Operation::post(
+        "/api/v1/monitors/{id}/trials",
+        Key(Probe, MonitorInPath),
+        super::trials::run,
+    )
+    .named(
+        "tryMonitorEdit",
+        "Probe a monitor once with its credential and the calls, headers, expectations and timeouts of \
+         an edited spec, and return the start of each result. Nothing is saved. The key also needs the \
+         scope write.",
+    )
+    .request_body::<model::MonitorSpec>()
+    .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
+    .response::<MonitorTrial>(OK)
     .errors(&[StatusCode::CONFLICT, INVALID])
 }
 

@@ -8,7 +8,6 @@ use api_types::status::Status;
 use clap::Args;
 use model::internal::cold_start;
 use model::internal::login::is_advertised;
-use model::internal::response::probe_command;
 use model::verdict::Verdict;
 use model::{MonitorDefinition, MonitorId, Period, Report, TargetUrl};
 use serde_json::{Value, json};
@@ -104,11 +103,9 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
     if let Some(trial) = &trial {
         review(&trial.report, &id, &mut spec)?;
         let canvas = Canvas::for_stdout(When::Auto);
-        advice = if tokens.is_some() {
-            human::tools::advice_after_login(&trial.tools, &id, canvas)
-        } else {
-            human::tools::advice(&trial.tools, &probe_command(&spec, None), Some(&id), canvas)
-        };
+        if trial.tools.suggestions.is_some() || spec.calls.len() == 1 {
+            advice = human::next_command::for_monitor(&trial.tools, &id, canvas);
+        }
     }
 
     let is_paused = spec.is_paused();

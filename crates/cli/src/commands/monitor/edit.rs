@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::probe_options::ProbeOptions;
 use super::settings::{self, Settings};
-use super::{Error, bulk};
+use super::{Error, bulk, trial};
 use crate::api::batch::{Applied, Change, Sender};
 use crate::api::{self, Options, monitors};
 use crate::commands::apply::report::{self, Warnings};
@@ -30,6 +30,7 @@ Without an option that changes a field, the command opens $VISUAL, $EDITOR or vi
 Examples:
   parallax monitor edit docs
   parallax monitor edit docs --interval 30s --label team=search --unset regions
+  parallax monitor edit docs --call list_orders --fail-on-error-result --try
   parallax monitor edit --with-label env=dev --interval 5m")]
 pub(super) struct EditArgs {
     /// Names of the monitors
@@ -55,6 +56,9 @@ pub(super) struct EditArgs {
         conflicts_with_all = ["url", "unset", "interval", "regions", "label", "header", "set"]
     )]
     saved: Option<PathBuf>,
+    /// Make the monitor's agents try the change, show each call's result, and save only if the probes succeed
+    #[arg(long = "try", conflicts_with_all = ["url", "with_label", "saved"])]
+    tries_first: bool,
     /// Show what would change without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -78,6 +82,7 @@ pub(super) async fn edit(args: &EditArgs) -> Result<(), Error> {
         || args.probe != ProbeOptions::default();
     let edit = match &args.monitors[..] {
         [name] => Edit::start(args, name).await?,
+        _ if args.tries_first => return Err(Error::Usage("--try: name one monitor".to_owned())),
         _ if has_options => return edit_several(args).await,
         _ => {
             let problem = "the editor opens one monitor; name one, or pass an option such as --set";
@@ -206,6 +211,11 @@ impl<'a> Edit<'a> {
         spec: MonitorDefinition,
         generation: u64,
     ) -> Result<(), Error> {
+        let mut advice = String::new();
+        if self.args.tries_first {
+            advice = trial::run(&self.args.api, self.args.output, &id, &spec).await?;
+        }
+
         let is_paused = spec.is_paused();
         let mut applied = self.send(id, spec, generation, self.args.dry_run).await?;
         self.variables.hide_values(&mut applied.monitor.changes);
@@ -215,8 +225,9 @@ impl<'a> Edit<'a> {
         report::print(&applied.monitor, is_paused)?;
         if self.args.dry_run {
             style::eprint("dry run: nothing was changed\n");
+            return Ok(());
         }
-        Ok(())
+        Ok(style::print(&advice)?)
     }
 
     async fn send(

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use api_types::probes::MonitorProbe;
+use api_types::probes::{MonitorProbe, RegionalProbe};
 use clap::Args;
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ use crate::output::regional::{Evaluator, Regional, RegionalRun, render_with_wate
 use crate::style::{Canvas, Tone, When};
 
 /// Longer than the coordinator's limit for this request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(140);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(140);
 
 /// Arguments of `parallax monitor probe`.
 #[derive(Debug, Args)]
@@ -52,6 +52,18 @@ struct Document<'a> {
 pub(super) async fn probe(args: &ProbeArgs) -> Result<u8, Error> {
     let MonitorProbe { probe, notes, .. } =
         request(args).await.map_err(|it| Error::Probe(Api(it)))?;
+    let (run, text) = evaluate(probe, &notes, Canvas::for_stdout(args.color));
+    let (regional, notes) = (&run.document, &notes[..]);
+    args.output.print(&Document { regional, notes }, &text)?;
+    Ok(run.code)
+}
+
+/// Judges the agents' reports, and renders them with the notes.
+pub(super) fn evaluate(
+    probe: RegionalProbe,
+    notes: &[String],
+    canvas: Canvas,
+) -> (RegionalRun, String) {
     let evaluator = Evaluator::default();
     let (code, document) = evaluator.evaluate(probe);
     let run = RegionalRun {
@@ -60,14 +72,12 @@ pub(super) async fn probe(args: &ProbeArgs) -> Result<u8, Error> {
         evaluator,
         location: None,
     };
-    let canvas = Canvas::for_stdout(args.color);
+
     let mut text = render_with_waterfall(&run, canvas);
-    for note in &notes {
+    for note in notes {
         text += &human::sentence(&model::text::line(note, 2000), Tone::Warn, canvas);
     }
-    let (regional, notes) = (&run.document, &notes[..]);
-    args.output.print(&Document { regional, notes }, &text)?;
-    Ok(code)
+    (run, text)
 }
 
 async fn request(args: &ProbeArgs) -> Result<MonitorProbe, api::Error> {

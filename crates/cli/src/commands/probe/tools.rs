@@ -6,7 +6,7 @@ use model::TargetUrl;
 use model::internal::response::url_secrets;
 
 use super::args::{Args, UsageError};
-use crate::human::tools;
+use crate::human::next_command::after_probe;
 use crate::output::{Document, Format};
 use crate::results::Shown;
 use crate::shell;
@@ -20,6 +20,16 @@ const OMITTED: [&str; 5] = [
     "save",
     "write-baseline",
 ];
+
+/// The options that the command for a monitor does not repeat either.
+const OMITTED_FROM_MONITOR: [&str; 4] = ["color", "fail-on-error-result", "output", "show-result"];
+
+/// The command that is suggested.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Next {
+    Probe,
+    AddMonitor,
+}
 
 /// Validates `--list-tools` and `--show-result`.
 pub(super) fn shown(args: &Args, has_calls: bool) -> Result<Shown, UsageError> {
@@ -47,24 +57,50 @@ pub(super) fn advice(args: &Args, document: &Document) -> String {
         return String::new();
     }
 
-    let probe = own_command().unwrap_or_else(|| "parallax probe \"$MCP_URL\"".to_owned());
+    let probe =
+        own_command(Next::Probe).unwrap_or_else(|| "parallax probe \"$MCP_URL\"".to_owned());
+    // The command does not keep the order that assigns assertions to several calls.
+    let has_one_call = args.calls().is_ok_and(|calls| calls.len() == 1) && !args.call_read_only;
+    let add = has_one_call
+        .then(|| own_command(Next::AddMonitor))
+        .flatten();
+
     let canvas = Canvas::for_stdout(args.color);
-    crate::output::escape_message(tools::advice(&document.tools, &probe, None, canvas))
+    crate::output::escape_message(after_probe(&document.tools, &probe, add.as_deref(), canvas))
 }
 
-/// Returns this process's command line, with variables in place of possible secrets.
-fn own_command() -> Option<String> {
+/// Returns a command with this process's options, and with variables in place of possible secrets.
+/// Returns `None` if the command lacks one of the options.
+fn own_command(next: Next) -> Option<String> {
     let mut root = crate::command();
     let matches = root.try_get_matches_from_mut(std::env::args_os()).ok()?;
     let matches = matches.subcommand_matches("probe")?;
+    let probe = root.find_subcommand("probe")?;
+    let (name, command) = match next {
+        Next::Probe => ("parallax probe", probe),
+        Next::AddMonitor => (
+            "parallax monitor add",
+            root.find_subcommand("monitor")?.find_subcommand("add")?,
+        ),
+    };
 
-    let mut words = vec!["parallax probe".to_owned()];
-    for arg in root.find_subcommand("probe")?.get_arguments() {
-        let id = arg.get_id().as_str();
-        let is_omitted = arg.get_long().is_some_and(|flag| OMITTED.contains(&flag));
+    let mut words = vec![name.to_owned()];
+    for arg in probe.get_arguments() {
+        let (id, flag) = (arg.get_id().as_str(), arg.get_long().unwrap_or_default());
+        let is_omitted = OMITTED.contains(&flag)
+            || (next == Next::AddMonitor && OMITTED_FROM_MONITOR.contains(&flag));
         if is_omitted || matches.value_source(id) != Some(ValueSource::CommandLine) {
             continue;
         }
+        // A monitor needs a login of its own, because a refresh token cannot be shared.
+        if next == Next::AddMonitor && flag == "token-set" {
+            words.push("--login".to_owned());
+            continue;
+        }
+
+        command
+            .get_arguments()
+            .find(|other| other.get_long() == arg.get_long())?;
         for value in matches.get_raw(id)? {
             words.push(without_secret(arg, value.to_str()?)?);
         }
@@ -83,6 +119,7 @@ fn without_secret(arg: &Arg, value: &str) -> Option<String> {
         None => shell::quote(value),
         Some(flag) if !arg.get_action().takes_values() => Some(format!("--{flag}")),
         Some("header") => shell::option("header", &header(value)?),
+        Some(flag @ ("call" | "arg" | "assert")) => shell::option(flag, value),
         Some(flag) if is_private => Some(format!("--{flag} \"$MCP_{}\"", variable(flag))),
         Some(flag) => shell::option(flag, value),
     }

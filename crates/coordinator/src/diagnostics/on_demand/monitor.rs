@@ -23,6 +23,8 @@ use crate::scheduling::assignment::Assignments;
 #[derive(Debug)]
 pub(crate) struct MonitorRun<'a> {
     pub(crate) monitor: &'a Monitor,
+    /// What to probe: the monitor's definition, or an edit of it with the same destination.
+    pub(crate) definition: MonitorDefinition,
     /// Empty selects all regions of the monitor's agents.
     pub(crate) regions: Vec<String>,
     /// The default is long enough for the monitor's `total_timeout`.
@@ -44,8 +46,7 @@ impl OnDemandRunner {
     ) -> Result<Option<(RegionalProbe, Vec<String>)>, OnDemandError> {
         let monitor = run.monitor;
         let mut members = self.members().await?;
-        let definition = assignments.options.definition(monitor);
-        self.exclude_outdated(&definition, &mut members);
+        self.exclude_outdated(&run.definition, &mut members);
         // The agents of an earlier version may not be allowed to have this version's secrets.
         let assigned = assignments.is_current(monitor);
         let assigned = assigned.then(|| assignments.watchers(&monitor.id));
@@ -58,7 +59,7 @@ impl OnDemandRunner {
             add_affected(&mut selection, &detail.verdict.evidence.failing, &members);
         }
         let choices = selection.choose(&members).map_err(OnDemandError::Fields)?;
-        let (spec, mut notes) = reduce(&definition, run.may_write);
+        let (spec, mut notes) = reduce(&run.definition, run.may_write);
         let item = v1::ScheduleItem {
             monitor_id: monitor.id.to_string(),
             generation: monitor.generation,
@@ -120,7 +121,7 @@ fn select(
     assigned: &[String],
     members: &mut Vec<Candidate>,
 ) -> Option<AgentSelection> {
-    let spec = &run.monitor.spec;
+    let spec = run.definition.spec();
     if has_secrets(spec) || !assigned.is_empty() {
         members.retain(|member| assigned.contains(&member.location.agent));
     }

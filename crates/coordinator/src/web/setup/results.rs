@@ -25,6 +25,9 @@ impl TrialResults {
             .results
             .iter()
             .filter_map(|result| result.report.as_ref());
+        form.content
+            .warnings
+            .extend(reports.clone().find_map(model::internal::slow_call));
         let note = reports
             .filter(|report| report.outcome.reason().is_none())
             .flat_map(model::Report::violations)

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::monitor::Stored;
 use super::oauth::tokens_in;
 use crate::access::keys::Scope;
-use crate::api::probes::Draft;
+use crate::api::trials::Draft;
 use crate::web::client::decode;
 use crate::web::failure::Failure;
 use crate::web::form::Form;
@@ -154,7 +154,7 @@ async fn probe(
             "/monitors/{}/reports?timeout={PROBE_TIMEOUT}",
             stored.monitor.id
         );
-        let api = form.visit.api.with(Draft(spec.spec().clone()));
+        let api = form.visit.api.with(Draft(spec));
         let result: MonitorProbe = decode(api.post(&path, &json!({})).await?).await?;
         return Ok((result.probe, true));
     }

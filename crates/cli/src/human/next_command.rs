@@ -1,0 +1,141 @@
+//! Renders the next command on the way to a monitor that calls a tool. No command saves an untried call.
+
+use model::MonitorId;
+use model::internal::ToolChoice;
+use serde_json::Value;
+
+use super::tools::{assert_option, paragraph, pasteable};
+use crate::results::ToolDetails;
+use crate::shell;
+use crate::style::Canvas;
+use crate::table::join;
+
+const WHY_CALL: &str = "Listing tools does not test their back end, so call one that reaches it.";
+const NO_SUGGESTION: &str = "No tool is known to be safe to call. To see all tools:";
+const FAIL_ON_ERRORS: &str = "--fail-on-error-result";
+
+/// A tool that requires more arguments than this gets no command.
+const MAX_ARGUMENTS: usize = 12;
+
+/// Renders the step after a probe. `probe` repeats that probe, and `add` adds it as a monitor, if a
+/// command can.
+pub(crate) fn after_probe(
+    details: &ToolDetails,
+    probe: &str,
+    add: Option<&str>,
+    canvas: Canvas,
+) -> String {
+    let Some(choices) = &details.suggestions else {
+        return match (assertions(details), add) {
+            (None, _) => String::new(),
+            (Some(options), Some(add)) => {
+                "\n".to_owned()
+                    + &pasteable("To monitor this:", &format!("{add} {options}"), canvas)
+            }
+            (Some(_), None) => paragraph(
+                "To monitor this, pass the same calls and their --assert to `parallax monitor add URL` or `parallax monitor edit NAME`.",
+                canvas,
+            ),
+        };
+    };
+
+    let step = match suggestion(choices) {
+        Some((intro, call)) => pasteable(
+            &format!("{intro}try:"),
+            &format!("{probe} {call} --show-result"),
+            canvas,
+        ),
+        None if details.listed_tools.is_some() => {
+            let command = format!("{probe} --call '<tool>' --show-result");
+            pasteable("Choose one that changes nothing:", &command, canvas)
+        }
+        None => paragraph(&format!("{NO_SUGGESTION} add --list-tools."), canvas),
+    };
+    format!("\n{}{step}", paragraph(WHY_CALL, canvas))
+}
+
+/// Renders the step after a trial of a monitor that has at most one call.
+pub(crate) fn for_monitor(details: &ToolDetails, id: &MonitorId, canvas: Canvas) -> String {
+    let edit = format!("parallax monitor edit {id}");
+    let Some(choices) = &details.suggestions else {
+        return assertions(details).map_or_else(String::new, |options| {
+            let purpose = "To be paged also when the result looks different:";
+            "\n".to_owned() + &pasteable(purpose, &format!("{edit} {options} --try"), canvas)
+        });
+    };
+
+    let command = |call: &str| format!("{edit} {call} {FAIL_ON_ERRORS} --try");
+    let step = match suggestion(choices) {
+        Some((intro, call)) => {
+            let purpose =
+                format!("{intro}let the agents try this call, which is saved only if it works:");
+            pasteable(&purpose, &command(&call), canvas)
+        }
+        None => {
+            let purpose = "Then put one that changes nothing in place of <tool>:";
+            pasteable(
+                NO_SUGGESTION,
+                &format!("parallax contract show {id}"),
+                canvas,
+            ) + &pasteable(purpose, &command("--call '<tool>'"), canvas)
+        }
+    };
+    format!("\n{}{step}", paragraph(WHY_CALL, canvas))
+}
+
+/// Returns the start of a sentence about the suggested tools, and the options that call the best one.
+fn suggestion(choices: &[ToolChoice]) -> Option<(String, String)> {
+    let call = choices.iter().find_map(call_options)?;
+    let names = join(choices.iter().map(|choice| &choice.name), ", ");
+    let first = if call.contains("=<value>") {
+        "Replace each <value>, and "
+    } else {
+        "To check, "
+    };
+    let intro =
+        format!("Marked read-only: {names}. A tool may answer without its back end. {first}");
+    Some((intro, call))
+}
+
+/// Returns the options that make the shown results page if they change. An assertion replaces the
+/// warning about errors, so they also fail on those.
+fn assertions(details: &ToolDetails) -> Option<String> {
+    let results = details.call_results.iter().flatten();
+    let offers = results.filter_map(|shown| shown.offers.first());
+    let options = Vec::from_iter(offers.filter_map(|offer| assert_option(&offer.assertion)));
+    (!options.is_empty()).then(|| format!("{} {FAIL_ON_ERRORS}", options.join(" ")))
+}
+
+/// Returns the options that call a tool, or `None` if they cannot express its name or arguments.
+fn call_options(choice: &ToolChoice) -> Option<String> {
+    // `--call` would read `a={}` as a call of another tool.
+    let mut names = choice.required.iter().chain([&choice.name]);
+    if choice.required.len() > MAX_ARGUMENTS
+        || names.any(|name| name.is_empty() || name.contains('='))
+    {
+        return None;
+    }
+
+    let mut options = vec![shell::option("call", &choice.name)?];
+    for name in &choice.required {
+        let option = |value: &str| shell::option("arg", &format!("{name}={value}"));
+        let example = choice.example.get(name).map(argument_text);
+        // In a call, `{{name}}` refers to a captured value.
+        let example = example.filter(|value| !value.contains("{{"));
+        options.push(
+            example
+                .as_deref()
+                .and_then(option)
+                .or_else(|| option("<value>"))?,
+        );
+    }
+    Some(options.join(" "))
+}
+
+/// Returns the text that `--arg` parses as this value.
+fn argument_text(value: &Value) -> String {
+    let plain = value
+        .as_str()
+        .filter(|text| serde_json::from_str::<Value>(text).is_err());
+    plain.map_or_else(|| value.to_string(), str::to_owned)
+}

@@ -1,0 +1,102 @@
+//! Tries an edit of a monitor with its stored credential, without saving it.
+
+use api_types::internal::MonitorTrial;
+use axum::Extension;
+use axum::extract::State;
+use http::StatusCode;
+use model::MonitorDefinition;
+use model::internal::affects_result;
+use model::monitor::FieldError;
+use store::Store as _;
+
+use super::Shared;
+use super::confinement::confine;
+use super::keys::Caller;
+use super::monitors::parse_id;
+use super::probes::run_monitor;
+use super::problem::{Id, Json, Problem};
+use super::query::Query;
+use crate::monitors::registry::PutOptions;
+
+/// An unsaved edit of a monitor, with markers for its stored secrets. A dry run must have shown that the
+/// key could save it. The web UI passes it as a request extension.
+#[derive(Debug, Clone)]
+pub(crate) struct Draft(pub(crate) MonitorDefinition);
+
+impl Draft {
+    /// Replaces the calls, headers, expectations, timeouts and options of `stored`. Fails if the draft
+    /// also changes another part of the probe, such as the destination of the secrets.
+    pub(super) fn apply_to(self, stored: &mut MonitorDefinition) -> Result<(), Problem> {
+        let mut draft = self.0;
+        draft
+            .keep_secrets(Some(stored.spec()))
+            .map_err(Problem::fields)?;
+        let is_host = |name: &&String| name.eq_ignore_ascii_case("host");
+        let mut hosts = draft.headers.keys().filter(is_host);
+        if let Some(name) = hosts.find(|name| draft.headers.get(*name) != stored.headers.get(*name))
+        {
+            return Err(untried(&format!("/headers/{name}")));
+        }
+
+        stored.calls.clone_from(&draft.calls);
+        stored.headers.clone_from(&draft.headers);
+        stored.expect.clone_from(&draft.expect);
+        stored.options.clone_from(&draft.options);
+        stored.step_timeout = draft.step_timeout;
+        stored.call_timeout = draft.call_timeout;
+        stored.total_timeout = draft.total_timeout;
+
+        let changes = draft.changes_from(stored);
+        let mut pointers = changes.iter().map(|change| change.pointer.as_str());
+        let omitted =
+            pointers.find(|pointer| pointer.split('/').nth(1).is_some_and(affects_result));
+        omitted.map_or(Ok(()), |pointer| Err(untried(pointer)))
+    }
+}
+
+fn untried(pointer: &str) -> Problem {
+    let detail =
+        "cannot be changed in a trial with the stored credential; save this change separately";
+    Problem::fields(vec![FieldError::new(pointer, detail)])
+}
+
+pub(super) async fn run(
+    State(state): Shared,
+    Extension(caller): Extension<Caller>,
+    Id(name): Id,
+    query: Result<Query, Problem>,
+    Json(mut draft): Json<MonitorDefinition>,
+) -> Result<axum::Json<MonitorTrial>, Problem> {
+    if !caller.may_write {
+        let detail = "a trial chooses the calls that use the monitor's credential, so it also needs the scope write";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "missing-scope", detail));
+    }
+    let id = parse_id(&name)?;
+    if state.store.monitor(&id).await?.is_none() {
+        return Err(Problem::no_monitor(&name));
+    }
+
+    confine(&state, &caller, &id, draft.spec_mut()).await?;
+    let dry_run = PutOptions {
+        dry_run: true,
+        keeps_secrets: true,
+        ..PutOptions::default()
+    };
+    state
+        .monitors
+        .registry
+        .put(id, draft.clone(), dry_run)
+        .await?;
+
+    let reports = run_monitor(&state, &caller, &name, query, Some(Draft(draft))).await?;
+    let recent = &state.diagnostics.on_demand_runner.on_demand.tools;
+    let mut call_results = recent.take_results(&reports.probe.id);
+    // Results can be private, and such a key may not read the credential that obtained them.
+    if caller.monitors.is_some() {
+        call_results.clear();
+    }
+    Ok(axum::Json(MonitorTrial {
+        reports,
+        call_results,
+    }))
+}
