@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::recorder::{Effect, Recorder, display_value};
+use super::recorder::{Direction, Effect, Recorder, display_value};
 use super::schema::Pair;
 
 /// The keywords that this module compares.
@@ -158,8 +158,23 @@ fn count_bound(recorder: &mut Recorder, pair: &Pair<'_>, keyword: &str, bound: B
         (Bound::Lower, _, true) | (Bound::Upper, true, _) => Effect::Wider,
         _ => return,
     };
-    recorder.at(keyword, |recorder| {
-        recorder.add_schema_change(pair.direction, effect, &description)
+
+    // The limit may only have moved between the keyword and a pattern.
+    let (old_pattern, new_pattern) = pair.of("pattern");
+    let other_limit = match (pair.direction, effect) {
+        (Direction::Input, Effect::Narrower) if old.is_none() => {
+            old_pattern.and(Some("the old pattern may have had this limit"))
+        }
+        (Direction::Output, Effect::Wider) if new.is_none() => {
+            new_pattern.and(Some("the new pattern may have this limit"))
+        }
+        _ => None,
+    };
+    recorder.at(keyword, |recorder| match other_limit {
+        Some(why) if keyword.ends_with("Length") => {
+            recorder.add_possibly_breaking(&description, why)
+        }
+        Some(_) | None => recorder.add_schema_change(pair.direction, effect, &description),
     });
 }
 

@@ -21,6 +21,9 @@ pub(super) const KEYWORDS: [&str; 7] = [
     "prefixItems",
 ];
 
+/// Many servers fill in a default before they validate a call.
+const HAS_DEFAULT: &str = "the server may apply its default";
+
 /// How a schema treats properties that are not listed in `properties`.
 enum ExtraProperties<'v> {
     /// Any value is accepted.
@@ -140,6 +143,9 @@ fn added(
         (Direction::Unknown, _) | (_, ExtraProperties::Patterned) => {
             recorder.add_unclassified("the property was added")
         }
+        (Direction::Input, _) if is_required && schema.get("default").is_some() => {
+            recorder.add_possibly_breaking("a required property was added", HAS_DEFAULT);
+        }
         (Direction::Input, _) if is_required => {
             recorder.add(ChangeClass::Breaking, "a required property was added");
         }
@@ -225,7 +231,14 @@ fn required(recorder: &mut Recorder, pair: &Pair<'_>, reported: &ReportedPropert
                 continue;
             }
             let description = format!("`{}` is now required", model::text::line(name, 64));
-            recorder.add_schema_change(pair.direction, Effect::Narrower, &description);
+            let property = pair.new.get("properties").and_then(|all| all.get(name));
+            if pair.direction == Direction::Input
+                && property.is_some_and(|schema| schema.get("default").is_some())
+            {
+                recorder.add_possibly_breaking(&description, HAS_DEFAULT);
+            } else {
+                recorder.add_schema_change(pair.direction, Effect::Narrower, &description);
+            }
         }
         for name in old.difference(&new) {
             if reported.removed.contains(name) {

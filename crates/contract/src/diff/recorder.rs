@@ -166,11 +166,17 @@ impl Recorder {
 
     /// Records a change whose effect is unknown. It is classified as breaking to be safe.
     pub(super) fn add_unclassified(&mut self, description: &str) {
+        self.add_possibly_breaking(description, "the effect is unknown");
+    }
+
+    /// Records a change that counts as breaking, although it may be harmless for the reason `why`.
+    pub(super) fn add_possibly_breaking(&mut self, description: &str, why: &str) {
         // Leave space so that truncation never removes the explanation.
-        let max_chars = MAX_WHAT_CHARS - 70;
-        let description = model::text::line(description, max_chars);
-        let message = format!("{description}; the effect is unknown, so this counts as breaking");
-        self.add(ChangeClass::Breaking, &message);
+        let description = model::text::line(description, MAX_WHAT_CHARS - 80);
+        self.add(
+            ChangeClass::Breaking,
+            &format!("{description}; possibly breaking, because {why}"),
+        );
     }
 
     /// Records a change to text that a model reads.

@@ -61,7 +61,7 @@ fn classifies_changes_to_combinators() {
         single_change(&one(json!([text])), &one(json!([text, { "minLength": 1 }])));
     assert_eq!(class, Breaking);
     assert!(
-        what.ends_with("the effect is unknown, so this counts as breaking"),
+        what.ends_with("possibly breaking, because the effect is unknown"),
         "{what}"
     );
     let not = |schema: Value| input(&json!({ "not": schema }));
@@ -105,7 +105,7 @@ fn classifies_changes_to_definitions() {
         let (class, _, what) = change(negated, old, new);
         assert_eq!(class, Breaking);
         assert!(
-            what.ends_with("the effect is unknown, so this counts as breaking"),
+            what.ends_with("possibly breaking, because the effect is unknown"),
             "{what}"
         );
     }

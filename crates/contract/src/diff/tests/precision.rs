@@ -114,3 +114,21 @@ fn a_new_property_can_narrow_one_that_another_member_declared() {
         &with(json!({ "b": { "type": "string" } }))
     ));
 }
+
+#[test]
+fn a_change_that_may_be_harmless_says_so_and_keeps_its_class() {
+    let required = |property: Value| json!({ "properties": { "a": property }, "required": ["a"] });
+    let limited = json!({ "pattern": "^[a-z]+$", "maxLength": 64 });
+    let optional = json!({ "properties": { "a": { "default": 1 } } });
+    for (old, new, may_be_harmless) in [
+        (json!({ "pattern": "^[a-z]{1,64}$" }), limited, true),
+        (json!({}), json!({ "maxLength": 64 }), false),
+        (json!({}), required(json!({ "default": 1 })), true),
+        (optional, required(json!({ "default": 1 })), true),
+        (json!({}), required(json!({})), false),
+    ] {
+        let drift = diff(&input(&old), &input(&new));
+        let says_so = drift.changes[0].what.contains("possibly breaking");
+        assert_eq!((drift.breaking, says_so), (1, may_be_harmless), "{drift:?}");
+    }
+}

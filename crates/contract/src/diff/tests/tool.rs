@@ -33,7 +33,9 @@ fn classifies_added_removed_and_duplicated_tools() {
     let twice = surface(&[json!({ "name": "a" }), json!({ "name": "a", "title": "x" })]);
     let (class, _, what) = single_change(&one, &twice);
     assert_eq!(class, Breaking);
-    assert!(what.contains("listed once and is now listed 2 times; the effect is unknown"));
+    assert!(what.contains(
+        "listed once and is now listed 2 times; possibly breaking, because the effect is unknown"
+    ));
 }
 
 /// Each row is checked in both directions.
