@@ -212,6 +212,7 @@ real:
 
 real-long: real
 	tests/fixtures/fragile/install.sh
+	tests/fixtures/login/install.sh
 	tests/fixtures/install.sh long
 
 # Postfix runs only as root, so its tests are skipped for other users.
@@ -259,7 +260,7 @@ fmt:
 # `make packages` checks the scripts that are shipped.
 shellcheck:
 	shellcheck .ci/run scripts/*.sh deploy/compose/start.sh tests/packages/compose.sh tests/run.sh tests/stages.sh \
-	  tests/compatibility/*.sh tests/fixtures/fragile/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
+	  tests/compatibility/*.sh tests/fixtures/*/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
 	shellcheck deploy/debian/rotate-backups deploy/install-cli.sh tests/packages/install-cli.sh tests/packages/release-files.sh
 	shellcheck --external-sources tests/deploy/*.sh
 

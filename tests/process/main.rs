@@ -34,6 +34,7 @@ mod one_port;
 mod outbox;
 mod paging;
 mod panics;
+mod pasted_advice;
 mod people;
 mod postgres;
 mod probe_proxy;
