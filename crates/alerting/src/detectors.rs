@@ -9,8 +9,8 @@ mod widgets;
 
 use std::collections::BTreeMap;
 
-use assessment::internal::Closure;
-use incident::internal::{Engine, Update};
+use assessment::internal::{Closure, Concern};
+use incident::internal::{Engine, Topic, Update};
 use incident::{Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 
@@ -103,13 +103,18 @@ impl Detection {
         }
 
         let state = subject.monitor().and_then(|name| facts.state(name));
+        let is_about_results = matches!(
+            Topic::of(&subject),
+            Topic::Monitor(_, Concern::ErrorResults)
+        );
+        let reason = is_about_results.then_some(model::internal::ERROR_RESULT);
         let mut seen = Observation::new(subject, Signal::Clear, facts.now());
         // Any other verdict belongs to another incident.
         seen.verdict = state
             .map(|state| state.verdict)
             .filter(|verdict| *verdict == Verdict::Up);
         if let Some(closure) = closure {
-            seen.text = format!("No recovery was seen: {}", closure.text());
+            seen.text = format!("No recovery was seen: {}", closure.text_for(reason));
         }
 
         Some(Self {

@@ -135,6 +135,14 @@ impl Ending {
         });
     }
 
+    /// Like [`Self::text`], in the words that suit this incident's problem.
+    pub(crate) fn text_for(self, incident: &Incident) -> &'static str {
+        if self == Self::Edited {
+            return Closure::Edited.text_for(incident.reason.as_deref());
+        }
+        self.text()
+    }
+
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::Recovered => "the problem has ended",

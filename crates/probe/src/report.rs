@@ -222,7 +222,12 @@ fn finish(
     identities(report).for_each(|text| redact::text(text, &secrets));
 
     let mut captured = None;
-    if report.outcome == Outcome::Ok {
+    // A failed assertion quotes the result, even if its severity leaves the probe healthy.
+    let has_quote = report
+        .violations()
+        .iter()
+        .any(|check| check.id == CheckId::CallExpected);
+    if report.outcome == Outcome::Ok && !has_quote {
         redact(report, |text| redact::text(text, &secrets));
     } else {
         // Error pages quote requests in many forms. The search is too costly for every probe.
@@ -233,7 +238,7 @@ fn finish(
         );
         let scrubber = Scrubber::new(&secrets);
         redact(report, |text| scrubber.scrub(text));
-        if !matches!(report.outcome, Outcome::Degraded { .. }) {
+        if has_quote || !matches!(report.outcome, Outcome::Degraded { .. }) {
             let sent = sent();
             secrets.extend_from_slice(&sent.keys);
             let scrubber = Scrubber::new(&secrets).with_values(&sent);

@@ -115,7 +115,10 @@ impl Engine {
             self.announce(id, &member, false, now);
         }
         let resolution = if let Some(closure) = member.closure() {
-            format!("Closed, because {}", closure.text())
+            format!(
+                "Closed, because {}",
+                closure.text_for(member.worst.1.reason.as_deref())
+            )
         } else {
             format!("The problem has been absent for {absence}")
         };

@@ -26,10 +26,6 @@ const BAD_STATUSES: [&str; 8] = [
     "down",
     "unavailable",
 ];
-/// Parts of the names of the members that describe an error.
-const DESCRIPTIONS: [&str; 7] = [
-    "status", "error", "message", "msg", "detail", "reason", "cause",
-];
 /// The IDs that an error's envelope can have. Any other ID marks a record.
 const REQUEST_IDS: [&str; 4] = ["request", "trace", "correlation", "error"];
 
@@ -79,8 +75,7 @@ pub(super) fn find(value: &Value) -> Option<ErrorMember> {
 pub(super) fn excerpt(value: &Value) -> String {
     let members = value.as_object().into_iter().flatten().filter(|(name, _)| {
         let name = name.to_ascii_lowercase();
-        FLAGS.iter().any(|(flag, _)| *flag == name)
-            || DESCRIPTIONS.iter().any(|word| name.contains(word))
+        FLAGS.iter().any(|(flag, _)| *flag == name) || model::internal::describes_error(&name)
     });
     let mut members =
         Vec::from_iter(members.map(|(name, value)| format!("{}:{value}", json!(name))));

@@ -104,7 +104,7 @@ fn continuation(
                 format!("(at {time}, without a recovery): {reason}")
             }
         }
-        (Some(ending), None, _) => format!("({})", ending.text()),
+        (Some(ending), None, _) => format!("({})", ending.text_for(incident)),
         (None, _, Some(since)) => format!("(recovering since {})", clock(since, context, now)),
         (None, _, None) => String::new(),
     }
@@ -134,7 +134,7 @@ fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
             || ending == Ending::Approved && approval(it, context).is_some()
     });
 
-    let mut text = ending.text().to_owned();
+    let mut text = ending.text_for(incident).to_owned();
     let edits = left
         .clone()
         .filter_map(|member| ignoring_edit(member, context).or_else(|| approval(member, context)));
