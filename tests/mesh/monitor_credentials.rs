@@ -91,11 +91,11 @@ async fn assert_no_secrets_exposed(coordinator: &Coordinator) {
     }
 }
 
-async fn assert_ended_login_is_reported(coordinator: &Coordinator, oauth: &Walled) {
+async fn assert_ended_login_is_reported(coordinator: &Coordinator) {
     let why = coordinator.status("docs").await["why"].to_string();
-    let command = format!("parallax auth login {} --monitor docs", oauth.url());
+    let command = "parallax auth login --monitor docs";
     assert!(
-        why.contains("invalid_grant") && why.contains(&command),
+        why.contains("invalid_grant") && why.contains(command),
         "{why}"
     );
 
@@ -202,7 +202,7 @@ async fn user_tokens_are_renewed_and_rejection_is_not_an_outage() {
     assert_eq!(coordinator.metric(series).await, Some(1.0));
     assert_no_secrets_exposed(&coordinator).await;
 
-    assert_ended_login_is_reported(&coordinator, &oauth).await;
+    assert_ended_login_is_reported(&coordinator).await;
 
     // Sign in again without changing the monitor.
     let tokens = json!({ "tokens": signed_in(&oauth) }).to_string();

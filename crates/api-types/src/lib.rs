@@ -68,6 +68,7 @@ pub mod resources;
 mod reviews;
 pub mod rollout;
 pub mod routes;
+mod server_login;
 mod server_version;
 pub mod sessions;
 mod silent_agents;
@@ -114,6 +115,10 @@ pub mod internal {
     pub use crate::plain_terms::plain_terms;
     pub use crate::probe_depth::{makes_calls, only_checks};
     pub use crate::reviews::ReviewedContract;
+    pub use crate::server_login::{
+        CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK, SavedServerLogin, ServerLogin,
+        ServerLoginCallback, ServerLoginRequest,
+    };
     pub use crate::server_version::version_change;
     pub use crate::silent_agents::SilentAgents;
     pub use crate::status_detail::{FailedProbe, FailingShare, SlowRegion, StatusDetail};

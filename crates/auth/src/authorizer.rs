@@ -24,7 +24,7 @@ use crate::token::{Grant, Refusal, Terms, Token};
 pub use endpoint::TokenEndpoint;
 pub(crate) use exchange::{request, request_with_body};
 use terms::scope;
-pub(crate) use terms::{nonce, requested_scopes, resource};
+pub(crate) use terms::{advertised_scope, nonce, requested_scopes, resource};
 
 /// Limits for a report: scopes, authorization servers, and characters in each string.
 const MAX_SCOPES: usize = 32;
@@ -205,16 +205,27 @@ impl Authorizer {
         let began = Instant::now();
         let cached = self.discovery.lock().usable(began.into_std()).cloned();
         let is_new = cached.is_none();
-        let entry = match cached {
+        let mut entry = match cached {
             Some(entry) => {
                 net.set_target_address(entry.address);
                 entry
             }
             None => self.discover(net, challenge).await,
         };
-        let result = self
+        let mut result = self
             .request_token(net, &entry.discovered, &entry.challenge, now)
             .await;
+        // The advertised scopes may be those of users, which a client of a named issuer cannot get.
+        let is_refused = result
+            .as_ref()
+            .is_err_and(|refusal| refusal.reason == Reason::AuthCredentialRefused);
+        if is_refused && is_new && entry.challenge != *challenge {
+            entry.challenge = challenge.clone();
+            result = self
+                .request_token(net, &entry.discovered, challenge, now)
+                .await;
+        }
+
         let state = match result {
             Ok(_) => AuthState::Authorized,
             Err(_) => AuthState::Refused,
@@ -261,8 +272,15 @@ impl Authorizer {
             Some(discovery) => discover(net, discovery).await,
             None => Discovered::default(),
         };
+
+        // A configured issuer replaces the one in the resource's metadata, but not its scopes.
+        let mut challenge = challenge.clone();
+        let has_scope = self.credential.scope.is_some() || challenge.scope.is_some();
+        if self.issuer.is_some() && discovered.server.is_some() && !has_scope {
+            challenge.scope = advertised_scope(net, &challenge).await;
+        }
         CachedDiscovery {
-            challenge: challenge.clone(),
+            challenge,
             discovered,
             address: net.home().address,
         }

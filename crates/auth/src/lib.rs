@@ -53,7 +53,12 @@ mod token_set;
 pub mod internal {
     pub use crate::authorizer::TokenEndpoint;
     pub use crate::cause::failure_cause;
+    pub use crate::login::begin_login;
+    pub use crate::login::end::LoginEnd;
+    pub use crate::login::error::{LoginError, Remedy};
     pub use crate::login::openid::{LoginSecret, OpenIdError, RelyingParty};
+    pub use crate::login::scope::{login_scopes, narrow_scopes, removable_scopes};
+    pub use crate::login::user_tokens::{LoginSettings, UserTokens};
     pub use crate::login_check::{CheckedLogin, LoginCheck, LoginFailure, LoginMemory};
     pub use crate::sdk::{
         Prediction, SignInFailure, latest_prediction, predict_for_user, update_prediction,

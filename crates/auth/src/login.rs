@@ -1,30 +1,38 @@
 //! The authorization code flow (OAuth 2.1 §4.1, RFC 8252), in which a user logs in with a browser.
 
 mod callback;
+pub(crate) mod end;
+pub(crate) mod error;
 pub(crate) mod openid;
 mod pkce;
 mod registration;
+pub(crate) mod scope;
+pub(crate) mod user_tokens;
 
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use model::report::{AuthStep, ClientAuthentication};
+use model::report::ClientAuthentication;
 use url::Url;
 
-use crate::assertion::Header;
-use crate::authorizer::{self, discover, malformed};
+use crate::authorizer::{self, malformed};
 use crate::client::{Client, Proof, choose};
 use crate::discovery::{Challenge, Discovered, Discovery};
 use crate::metadata::ServerMetadata;
 use crate::net::{Net, Outgoing};
 use crate::place;
 use crate::secret::Secret;
-use crate::token::{Grant, NO_RESOURCE, Refusal, Terms};
+use crate::token::{NO_RESOURCE, Refusal};
 use crate::token_set::TokenSet;
+use error::{LoginError, Remedy};
 use pkce::Pkce;
 use registration::Registered;
+use user_tokens::{LoginSettings, UserTokens};
 
 pub use callback::{BadCallback, read_callback};
+
+/// Google issues a refresh token only when the user gives consent, which it otherwise asks for once.
+const GOOGLE: &str = "https://accounts.google.com";
 
 /// The options of a login.
 #[derive(Debug, Clone, Default)]
@@ -63,6 +71,7 @@ pub struct Login {
     scope: Option<String>,
     redirect_uri: String,
     pkce: Pkce,
+    settings: LoginSettings,
 }
 
 /// Finds the authorization server, registers a client if necessary and builds the authorization
@@ -76,73 +85,61 @@ pub async fn begin(
     request: &Request,
     redirect_uri: &str,
 ) -> Result<Login, Refusal> {
-    let target = net.home().target.as_url().clone();
-    let discovery = match &request.issuer {
-        Some(issuer) => {
-            let issuer = issuer.as_str();
-            Discovery::of_issuer(&target, issuer.strip_suffix('/').unwrap_or(issuer))
-        }
-        None => Discovery::new(&target, challenge),
-    };
-    let found = discover(net, discovery).await;
-    let server = server(net, &found, request.issuer.as_ref())?;
-    let (Some(authorization), Some(endpoint)) = (
-        server.authorization_endpoint.clone(),
-        server.token_endpoint.clone(),
-    ) else {
-        return Err(malformed(
-            "the authorization server's metadata lacks authorization_endpoint or token_endpoint"
-                .to_owned(),
-        ));
-    };
-    if !place::is_secure_transport(&authorization) {
-        let shown = place::shown(&authorization);
-        return Err(malformed(format!(
-            "the authorization endpoint {shown} does not use https"
-        )));
+    let begun = begin_login(net, challenge, request, redirect_uri, false).await;
+    begun.map_err(|error| error.refusal)
+}
+
+/// Like [`begin`]. `assumes_pkce` accepts a server whose metadata does not mention PKCE.
+///
+/// # Errors
+/// Fails like [`begin`], and names the option that may help.
+#[doc(hidden)]
+pub async fn begin_login(
+    net: &mut Net,
+    challenge: &Challenge,
+    request: &Request,
+    redirect_uri: &str,
+    assumes_pkce: bool,
+) -> Result<Login, LoginError> {
+    let found = discover(net, challenge, request.issuer.as_ref()).await;
+    let server = server(net, &found, request, assumes_pkce)?;
+    let (authorization, endpoint) = endpoints(&server)?;
+    net.allow_through_proxy(endpoint.clone());
+
+    // A named issuer replaces the one in the resource's metadata, but not its scopes.
+    let mut challenge = challenge.clone();
+    if request.issuer.is_some() && request.scope.is_none() && challenge.scope.is_none() {
+        challenge.scope = authorizer::advertised_scope(net, &challenge).await;
     }
-    let Registered {
-        client,
-        method,
-        secret_expires_at,
-    } = client(net, request, &server, redirect_uri).await?;
+    let scope = scope::choose(request, &found, &challenge, &server);
+    let registered = client(net, request, &server, redirect_uri, scope.as_deref()).await?;
+    let has_own_client = request.client.is_some()
+        || request
+            .metadata_document
+            .as_ref()
+            .is_some_and(|url| url.as_str() == registered.client.id);
     let requested_resource = request.resource.clone();
-    let resource = requested_resource.unwrap_or_else(|| authorizer::resource(net, &found));
-    let scope = scope(request, &found, challenge, &server);
-    let (pkce, state) = (Pkce::new(random()), URL_SAFE_NO_PAD.encode(random()));
-    let mut url = authorization;
-    {
-        let mut query = url.query_pairs_mut();
-        query
-            .append_pair("response_type", "code")
-            .append_pair("client_id", &client.id)
-            .append_pair("redirect_uri", redirect_uri)
-            .append_pair("state", &state)
-            .append_pair("code_challenge", &pkce.challenge)
-            .append_pair("code_challenge_method", "S256");
-        if resource != NO_RESOURCE {
-            query.append_pair("resource", &resource);
-        }
-        if let Some(scope) = &scope {
-            query.append_pair("scope", scope);
-        }
-        if request.asks_consent {
-            query.append_pair("prompt", "consent");
-        }
-    }
-    Ok(Login {
-        url,
-        state,
+
+    let mut login = Login {
+        url: authorization,
+        state: URL_SAFE_NO_PAD.encode(random()),
         server,
-        client,
-        method,
-        secret_expires_at,
+        client: registered.client,
+        method: registered.method,
+        secret_expires_at: registered.secret_expires_at,
         endpoint,
-        resource,
+        resource: requested_resource.unwrap_or_else(|| authorizer::resource(net, &found)),
         scope,
         redirect_uri: redirect_uri.to_owned(),
-        pkce,
-    })
+        pkce: Pkce::new(random()),
+        settings: LoginSettings {
+            own_callback: has_own_client.then(|| redirect_uri.to_owned()),
+            is_issuer_named: request.issuer.is_some(),
+            assumes_pkce,
+        },
+    };
+    login.add_parameters(request.asks_consent);
+    Ok(login)
 }
 
 impl Login {
@@ -151,81 +148,113 @@ impl Login {
     /// # Errors
     /// Fails if the token endpoint does not issue a token.
     pub async fn finish(self, net: &mut Net, code: &Secret, now: i64) -> Result<TokenSet, Refusal> {
-        let grant = Grant::Code {
-            code,
-            redirect_uri: &self.redirect_uri,
-            verifier: &self.pkce.verifier,
-        };
-        let terms = Terms {
-            method: self.method,
-            audience: &self.server.issuer,
-            resource: &self.resource,
-            // RFC 6749 §4.1.3: the code already determines the scope.
-            scope: None,
-            now,
-            nonce: authorizer::nonce(),
-        };
-        let (endpoint, header) = (&self.endpoint, Header::default());
-        let token =
-            authorizer::request(net, endpoint, &self.client, &grant, &terms, header).await?;
-        let mut set = TokenSet {
-            url: place::canonical(net.home().target.as_url()),
-            resource: self.resource,
-            issuer: self.server.issuer,
-            token_endpoint: self.endpoint,
-            client_id: self.client.id,
-            client_secret: match self.client.proof {
-                Proof::Secret(secret) => Some(secret),
-                Proof::Key(_) | Proof::Nothing => None,
-            },
-            method: self.method,
-            client_secret_expires_at: self.secret_expires_at,
-            scope: self.scope,
-            access_token: Secret::new(""),
-            refresh_token: None,
-            expires_at: None,
-        };
-        set.take(token, now);
-        Ok(set)
+        Ok(UserTokens::obtain(self, net, code, now).await?.set)
+    }
+
+    fn add_parameters(&mut self, asks_consent: bool) {
+        let mut query = self.url.query_pairs_mut();
+        query
+            .append_pair("response_type", "code")
+            .append_pair("client_id", &self.client.id)
+            .append_pair("redirect_uri", &self.redirect_uri)
+            .append_pair("state", &self.state)
+            .append_pair("code_challenge", &self.pkce.challenge)
+            .append_pair("code_challenge_method", "S256");
+        if self.resource != NO_RESOURCE {
+            query.append_pair("resource", &self.resource);
+        }
+        if let Some(scope) = &self.scope {
+            query.append_pair("scope", scope);
+        }
+
+        // Google and others have this instead of the scope. The rest ignore it (RFC 6749 §3.1).
+        if !scope::offers_offline_access(&self.server) {
+            query.append_pair("access_type", "offline");
+        }
+        if asks_consent || self.server.issuer == GOOGLE {
+            query.append_pair("prompt", "consent");
+        }
     }
 }
 
-/// Returns the authorization server's metadata, if the server is suitable for this flow. `issuer` is
-/// the issuer that the user named, if any.
-fn server(net: &Net, found: &Discovered, issuer: Option<&Url>) -> Result<ServerMetadata, Refusal> {
-    if let Some((_, server)) = &found.server {
-        if !server.has_s256() {
-            // 2025-11-25 basic/authorization: a client must not proceed without PKCE support.
-            return Err(malformed(
-                "the authorization server does not list S256 in code_challenge_methods_supported"
-                    .to_owned(),
-            ));
-        }
-        return Ok(server.clone());
+async fn discover(net: &mut Net, challenge: &Challenge, issuer: Option<&Url>) -> Discovered {
+    let target = net.home().target.as_url().clone();
+    let mut discovery = match issuer.map(Url::as_str) {
+        Some(issuer) => Discovery::of_issuer(&target, issuer.strip_suffix('/').unwrap_or(issuer)),
+        None => Discovery::new(&target, challenge),
+    };
+
+    while let Some(ask) = discovery.poll_ask() {
+        net.allow_through_proxy(ask.url.clone());
+        let answer = net.send(ask.step, Outgoing::get(&ask.url)).await;
+        net.annotate_last(discovery.handle_answer(&answer));
     }
-    let (reason, detail) = found.problem().unwrap_or_else(|| {
-        let refusal = malformed("no authorization server was found".to_owned());
-        (refusal.reason, refusal.detail)
-    });
-    let detail = match issuer {
+    discovery.finish()
+}
+
+/// Returns the authorization server's metadata, if the server is suitable for this flow.
+fn server(
+    net: &Net,
+    found: &Discovered,
+    request: &Request,
+    assumes_pkce: bool,
+) -> Result<ServerMetadata, LoginError> {
+    if let Some((_, server)) = &found.server {
+        // 2025-11-25 basic/authorization: a client must not proceed without PKCE support. Entra ID and
+        // Cognito have it but omit the field, and a user who registered a client knows the server.
+        let is_unstated = server.challenge_methods.is_none();
+        if server.has_s256() || is_unstated && (assumes_pkce || request.client.is_some()) {
+            return Ok(server.clone());
+        }
+        let detail =
+            "the authorization server does not list S256 in code_challenge_methods_supported";
+        return Err(LoginError {
+            refusal: malformed(detail.to_owned()),
+            remedy: is_unstated.then_some(Remedy::AssumePkce),
+        });
+    }
+
+    let mut refusal = malformed("no authorization server was found".to_owned());
+    if let Some((reason, detail)) = found.problem() {
+        refusal.reason = reason;
+        refusal.detail = detail;
+    }
+    let remedy = match &request.issuer {
         // The client belongs to the named issuer, so no other server may stand in for it.
-        Some(issuer) => format!(
-            "the issuer {} has no usable metadata: {detail}; check --issuer",
-            place::shown(issuer)
-        ),
+        Some(issuer) => {
+            let shown = place::shown(issuer);
+            refusal.detail = format!(
+                "the issuer {shown} has no usable metadata: {}",
+                refusal.detail
+            );
+            Some(Remedy::CheckIssuer)
+        }
         // 2025-03-26: if there is no metadata, the endpoints are on the MCP server's origin.
         None if found.is_absent => {
             let origin = net.home().target.as_url().origin().ascii_serialization();
             return Ok(ServerMetadata::assumed(&origin));
         }
-        None => detail,
+        None => (!found.is_down).then_some(Remedy::NameIssuer),
     };
-    Err(Refusal {
-        reason,
-        detail,
-        is_final: false,
-        refresh: None,
-    })
+    Err(LoginError { refusal, remedy })
+}
+
+/// Returns the authorization endpoint and the token endpoint.
+fn endpoints(server: &ServerMetadata) -> Result<(Url, Url), Refusal> {
+    let (Some(authorization), Some(token)) =
+        (&server.authorization_endpoint, &server.token_endpoint)
+    else {
+        let detail =
+            "the authorization server's metadata lacks authorization_endpoint or token_endpoint";
+        return Err(malformed(detail.to_owned()));
+    };
+    if !place::is_secure_transport(authorization) {
+        let shown = place::shown(authorization);
+        return Err(malformed(format!(
+            "the authorization endpoint {shown} does not use https"
+        )));
+    }
+    Ok((authorization.clone(), token.clone()))
 }
 
 /// Returns the client to log in with. In order of preference, that is the configured client, a
@@ -235,15 +264,12 @@ async fn client(
     request: &Request,
     server: &ServerMetadata,
     redirect_uri: &str,
-) -> Result<Registered, Refusal> {
+    scope: Option<&str>,
+) -> Result<Registered, LoginError> {
     let known = |client: Client, method: ClientAuthentication| Registered {
         client,
         method,
         secret_expires_at: None,
-    };
-    let public = |id: &str| Client {
-        id: id.to_owned(),
-        proof: Proof::Nothing,
     };
     if let Some(client) = &request.client {
         let method = choose(&client.proof, Some(server));
@@ -253,55 +279,26 @@ async fn client(
     if let Some(document) = &request.metadata_document
         && server.takes_metadata_documents
     {
-        let client = public(document.as_str());
+        let client = Client {
+            id: document.to_string(),
+            proof: Proof::Nothing,
+        };
         return Ok(known(client, ClientAuthentication::None));
     }
-    let Some(endpoint) = server.registration_endpoint.as_ref() else {
-        return Err(malformed(
-            "the authorization server does not support dynamic client registration; register a client there and pass its ID with --client-id"
-                .to_owned(),
-        ));
-    };
-    if !place::is_secure_transport(endpoint) {
-        let shown = place::shown(endpoint);
-        return Err(malformed(format!(
-            "the registration endpoint {shown} does not use https"
-        )));
-    }
-    let body = registration::request(server, redirect_uri);
-    let outgoing = Outgoing::post(endpoint, "application/json", body);
-    let answer = net.send(AuthStep::Registration, outgoing).await;
-    registration::read(&answer, server).map_err(|refusal| {
-        net.annotate_last(Some(refusal.detail.clone()));
-        Refusal {
-            detail: format!(
-                "the registration endpoint {} {}",
-                place::shown(endpoint),
-                refusal.detail
-            ),
-            ..refusal
-        }
-    })
-}
 
-/// Returns the scope that the user specified. Otherwise returns the scopes from the challenge or
-/// the metadata, plus `offline_access` if the server offers it, to obtain a refresh token.
-fn scope(
-    request: &Request,
-    found: &Discovered,
-    challenge: &Challenge,
-    server: &ServerMetadata,
-) -> Option<String> {
-    if request.scope.is_some() {
-        return request.scope.clone();
-    }
-    const OFFLINE: &str = "offline_access";
-    let mut scopes = authorizer::requested_scopes(found, challenge).unwrap_or_default();
-    let offered = server.scopes.iter().flatten().any(|scope| scope == OFFLINE);
-    if offered && !scopes.iter().any(|scope| scope == OFFLINE) {
-        scopes.push(OFFLINE.to_owned());
-    }
-    (!scopes.is_empty()).then(|| scopes.join(" "))
+    let Some(endpoint) = server.registration_endpoint.as_ref() else {
+        let detail = "the authorization server does not support dynamic client registration";
+        let remedy = if server.takes_metadata_documents {
+            Remedy::NameDocument
+        } else {
+            Remedy::NameClient
+        };
+        return Err(LoginError {
+            refusal: malformed(detail.to_owned()),
+            remedy: Some(remedy),
+        });
+    };
+    Ok(registration::register(net, endpoint, server, redirect_uri, scope).await?)
 }
 
 fn random() -> [u8; 32] {
@@ -320,6 +317,7 @@ mod tests {
 
     use super::*;
     use crate::net::{Home, Way};
+    use crate::token::{Grant, Terms};
 
     /// Starts an authorization server that serves only its metadata, and returns its issuer URL.
     async fn issuer() -> Url {
@@ -366,6 +364,7 @@ mod tests {
                 proof: Proof::Nothing,
             }),
             issuer: Some(issuer),
+            scope: Some("read".to_owned()),
             resource: named.map(str::to_owned),
             ..Request::default()
         };

@@ -19,6 +19,15 @@ const MAX_TOKEN_BYTES: usize = 16 << 10;
 /// Longer token lifetimes are reduced to this.
 const MAX_LIFETIME: Duration = Duration::from_secs(366 * 24 * 3600);
 
+/// The errors for a grant that will never work again: that of RFC 6749 §5.2, and those of Supabase.
+const FINAL_ERRORS: [&str; 5] = [
+    "invalid_grant",
+    "refresh_token_already_used",
+    "refresh_token_not_found",
+    "session_expired",
+    "session_not_found",
+];
+
 /// The `resource` value that omits the parameter. It cannot clash with a real resource, which is an
 /// absolute URI (RFC 8707 §2).
 pub(crate) const NO_RESOURCE: &str = "none";
@@ -211,6 +220,12 @@ pub fn read(status: u16, body: &[u8], secrets: &[&Secret]) -> Result<Token, Refu
 
 /// Returns the `error` of a response (RFC 6749 §5.2).
 pub(crate) fn oauth_error(status: u16, json: &Value) -> Option<&str> {
+    // Supabase has this field instead. A firewall's codes are numbers.
+    let code = json["error_code"].as_str();
+    if json["error"].is_null() && matches!(status, 400 | 401) {
+        return code.filter(|code| code.contains('_'));
+    }
+
     // Proxies and frameworks put the status's own name into a field of the same name.
     json["error"].as_str().filter(|error| match status {
         403 => error.contains('_'),
@@ -228,8 +243,8 @@ fn parse_response(status: u16, json: &Value, secrets: &[&Secret]) -> Result<Toke
     };
     if let Some(error) = oauth_error(status, json) {
         let shown = redact(error, 60, secrets);
-        let description = json["error_description"].as_str().unwrap_or_default();
-        let description = redact(description, 120, secrets);
+        let description = json["error_description"].as_str().or(json["msg"].as_str());
+        let description = redact(description.unwrap_or_default(), 120, secrets);
         let detail = match description.as_str() {
             "" => format!("rejected the request with {shown} ({status})"),
             text => format!("rejected the request with {shown} ({status}): {text}"),
@@ -243,7 +258,7 @@ fn parse_response(status: u16, json: &Value, secrets: &[&Secret]) -> Result<Toke
         return Err(Refusal {
             reason,
             detail,
-            is_final: error == "invalid_grant" && !is_server_fault && status < 500,
+            is_final: FINAL_ERRORS.contains(&error) && status < 500,
             refresh: None,
         });
     }

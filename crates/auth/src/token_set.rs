@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::report::ClientAuthentication;
 use serde_json::{Value, json};
 use url::Url;
@@ -89,8 +90,12 @@ impl TokenSet {
     /// Serializes the set. The result contains secrets, so store it with mode 0600.
     #[must_use]
     pub fn write(&self) -> Secret {
+        Secret::new(format!("{:#}\n", self.to_json()))
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
         let shown = |secret: &Option<Secret>| secret.as_ref().map(|s| s.expose().to_owned());
-        let json = json!({
+        json!({
             "url": self.url,
             "resource": self.resource,
             "issuer": self.issuer,
@@ -103,9 +108,7 @@ impl TokenSet {
             "access_token": self.access_token.expose(),
             "refresh_token": shown(&self.refresh_token),
             "expires_at": self.expires_at,
-        });
-        let text = serde_json::to_string_pretty(&json).unwrap_or_default();
-        Secret::new(format!("{text}\n"))
+        })
     }
 
     /// Returns `true` if the tokens belong to this target.
@@ -174,23 +177,51 @@ impl TokenSet {
         net: &mut Net,
         now: i64,
     ) -> Result<Token, Refusal> {
-        let client = Client {
-            id: self.client_id.clone(),
-            proof: match &self.client_secret {
-                Some(secret) => Proof::Secret(secret.clone()),
-                None => Proof::Nothing,
-            },
-        };
+        let response = self.exchange_with_body(refresh, net, now).await;
+        response.map(|(token, _)| token)
+    }
+
+    pub(crate) async fn exchange_with_body(
+        &self,
+        refresh: &Secret,
+        net: &mut Net,
+        now: i64,
+    ) -> Result<(Token, Bytes), Refusal> {
+        // Entra ID takes a token's audience from the scope. Other servers reject a scope of which they
+        // granted only a part (RFC 6749 §6).
+        let is_entra = self.token_endpoint.path().ends_with("/oauth2/v2.0/token");
         let terms = Terms {
             method: self.method,
             audience: &self.issuer,
             resource: &self.resource,
-            scope: None,
+            scope: if is_entra {
+                self.scope.as_deref()
+            } else {
+                None
+            },
             now,
             nonce: authorizer::nonce(),
         };
         let (endpoint, grant) = (&self.token_endpoint, Grant::Refresh(refresh));
-        authorizer::request(net, endpoint, &client, &grant, &terms, Header::default()).await
+        authorizer::request_with_body(
+            net,
+            endpoint,
+            &self.client(),
+            &grant,
+            &terms,
+            Header::default(),
+        )
+        .await
+    }
+
+    pub(crate) fn client(&self) -> Client {
+        Client {
+            id: self.client_id.clone(),
+            proof: self
+                .client_secret
+                .clone()
+                .map_or(Proof::Nothing, Proof::Secret),
+        }
     }
 }
 

@@ -49,6 +49,7 @@ mod reports;
 mod resources;
 mod routes;
 mod scraping;
+mod server_logins;
 pub(crate) mod sessions;
 mod slos;
 mod status;

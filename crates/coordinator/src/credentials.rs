@@ -11,6 +11,7 @@
 //! A single task, [`renewer`], requests and stores tokens, so each refresh token has one owner.
 
 mod access_log;
+pub(crate) mod api_logins;
 pub(crate) mod auth_check;
 mod certificate;
 mod challenge;

@@ -21,6 +21,7 @@ use crate::control::requests::RequestHandler;
 use crate::control::revocation::Revocations;
 use crate::control::upgrades::UpgradeAdvisor;
 use crate::credentials::Credentials;
+use crate::credentials::api_logins::ApiLogins;
 use crate::credentials::auth_check::AuthChecks;
 use crate::credentials::user_login::LoginDialer;
 use crate::deploys::Deploys;
@@ -193,6 +194,7 @@ pub(crate) struct Ui {
     /// Whether the API's listener uses TLS.
     pub(crate) has_tls: bool,
     pub(crate) oauth_dialer: LoginDialer,
+    pub(crate) api_logins: ApiLogins,
     /// The directory of the files below `/download/`.
     pub(crate) release_dir: Option<std::path::PathBuf>,
 }

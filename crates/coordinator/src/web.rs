@@ -79,6 +79,10 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         )
         .route("/ui/ack", get(ack::show).post(ack::submit))
         .route("/ui/sso", get(sso::begin))
+        .route(
+            api_types::internal::CLIENT_DOCUMENT_PATH,
+            get(setup::oauth::client_document),
+        )
         .route(CALLBACK_PATH, get(sso::finish))
         .route_layer(anonymous);
     session_routes()

@@ -151,9 +151,57 @@ async fn login_of_a_new_monitor_survives_rotations_and_an_edit() {
     let uptime = support::wait::value(120, "a history", uptime, Value::is_number).await;
     assert_eq!(uptime, 1.0);
 
-    let hint = format!("`parallax auth login {} --monitor board`", lab.url("mcp"));
-    lab.shell(ADD).see(&hint).await;
+    lab.shell(ADD)
+        .see("`parallax auth login --monitor board`")
+        .await;
     agent.stop().await;
+}
+
+#[tokio::test]
+async fn the_coordinator_finishes_only_its_own_login_and_only_once() {
+    let Some(lab) = Lab::start(3600).await else {
+        return;
+    };
+    let spec = json!({ "url": lab.url("mcp"), "authorization": { "grant": "token_set" } });
+    lab.coordinator.put("docs", &spec).await;
+    let post = async |route: &str, body: Value| {
+        let path = format!("/api/v1/monitors/docs/{route}");
+        lab.coordinator
+            .call("POST", &path, &body.to_string())
+            .await
+            .status
+    };
+    assert_eq!(
+        post(
+            "logins",
+            json!({ "callback": "https://a.example/callback" })
+        )
+        .await,
+        422
+    );
+    assert_eq!(
+        post(
+            "logins",
+            json!({ "callback": "http://127.0.0.1:9/callback" })
+        )
+        .await,
+        200
+    );
+    assert_eq!(
+        post("login-callbacks", json!({ "query": "code=a&state=other" })).await,
+        409
+    );
+
+    let mut session = lab.shell("$PARALLAX auth login --monitor docs");
+    let last = session.consent("allow").await;
+    visit(&last).await;
+    session.see("status=0").await;
+    let query = last.split_once('?').unwrap().1;
+    assert_eq!(
+        post("login-callbacks", json!({ "query": query })).await,
+        409
+    );
+    assert_eq!(lab.count("logins").await, 1);
 }
 
 #[tokio::test]
@@ -224,7 +272,11 @@ async fn mistakes_are_found_before_the_login_and_a_failed_login_saves_nothing() 
         ))
         .await;
     let url = late.fails(6, "increase --login-timeout").stdout;
-    assert!(url.contains("client_id=given") && url.contains("scope=cards&prompt=consent"));
+    assert!(
+        ["client_id=given", "&scope=cards&", "&prompt=consent"]
+            .iter()
+            .all(|part| url.contains(part))
+    );
 
     let mut session = lab.shell(ADD);
     let refusal = session.consent("deny").await;

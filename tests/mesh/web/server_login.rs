@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
 use support::mesh::Coordinator;
-use support::real::{RealServer, user_login_server};
+use support::real::{RealServer, fixture, installed, node, user_login_server};
 use url::{Position, Url};
 
 use super::setup::hidden;
@@ -187,7 +187,7 @@ async fn server_login_needs_an_allowed_address_and_the_right_to_save() {
     let Some(lab) = Lab::start(|config| config.allow.clear()).await else {
         return;
     };
-    assert_error(&lab.begin(&lab.browser, "/ui/add").await, "--allow");
+    assert_error(&lab.begin(&lab.browser, "/ui/add").await, "may not reach");
 
     let spec = json!({ "url": lab.url("mcp"), "authorization": { "grant": "token_set" } });
     api(&lab.coordinator, "PUT", "monitors/board", spec).await;
@@ -257,4 +257,66 @@ async fn server_that_refuses_the_callback_leads_to_a_pasted_url() {
         )
         .await;
     assert!(form.contains("You are logged in"), "{form}");
+}
+
+/// Starts a lab whose server is an imitation of a hosted provider.
+async fn hosted(kind: &str) -> Option<Lab> {
+    let mut command = node(&installed()?);
+    command.arg(fixture("login/hosted.mjs"));
+    let server = RealServer::start(command, &["{port}", kind]);
+    Some(Lab {
+        server,
+        ..Lab::start(|_| {}).await?
+    })
+}
+
+#[tokio::test]
+async fn a_person_removes_a_scope_before_the_login() {
+    let Some(lab) = hosted("supabase").await else {
+        return;
+    };
+    let page = lab.begin(&lab.browser, "/ui/add").await;
+    assert!(page.header("refresh").is_none() && page.body.contains(r#"value="admin" checked"#));
+
+    let mut form = vec![hidden(&page.body, "login"), ("action", "scopes")];
+    let none = lab.browser.post("/ui/oauth/callback", &form).await;
+    assert_error(&none, "at least one scope");
+
+    form.push(("scopes", "read"));
+    let next = lab.browser.post("/ui/oauth/callback", &form).await;
+    assert!(next.header("refresh").unwrap().ends_with("&scope=read"));
+}
+
+#[tokio::test]
+async fn only_a_choice_in_the_form_accepts_unlisted_pkce_and_errors_name_its_fields() {
+    let Some(lab) = hosted("entra").await else {
+        return;
+    };
+    let url = lab.url("mcp");
+    let mut form = vec![
+        ("url", url.as_str()),
+        ("name", "board"),
+        ("action", "login"),
+    ];
+    for (advice, choice) in [
+        (
+            "select &#34;Assume that the server checks PKCE",
+            ("login_options", "pkce"),
+        ),
+        (
+            "enter it under &#34;ID of your own client",
+            ("login_client_id", "own"),
+        ),
+    ] {
+        assert_error(&lab.browser.post("/ui/add", &form).await, advice);
+        form.push(choice);
+    }
+
+    form.extend([("login_resource", "none"), ("login_scope", "read")]);
+    let next = lab.browser.post("/ui/add", &form).await;
+    let login = next.header("refresh").expect(&next.body);
+    assert!(
+        login.contains("code_challenge=") && !login.contains("resource="),
+        "{login}"
+    );
 }

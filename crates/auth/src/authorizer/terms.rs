@@ -1,12 +1,13 @@
 //! Chooses the parameters of a token request from the configuration and the discovery result.
 
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
+use model::report::AuthStep;
 use url::Url;
 
 use super::{Authorizer, Credential, MAX_SCOPES, MAX_TEXT};
-use crate::discovery::{Challenge, Discovered};
+use crate::discovery::{Challenge, Discovered, Discovery};
 use crate::metadata::ServerMetadata;
-use crate::net::Net;
+use crate::net::{Net, Outgoing};
 use crate::place;
 
 /// Returns the `resource` from the target's metadata, or else the target's canonical URL.
@@ -49,6 +50,18 @@ pub(crate) fn requested_scopes(found: &Discovered, challenge: &Challenge) -> Opt
         .take(MAX_SCOPES)
         .collect();
     (!legal.is_empty()).then_some(legal)
+}
+
+/// Fetches the target's metadata, and returns its scopes. It contacts no authorization server.
+pub(crate) async fn advertised_scope(net: &mut Net, challenge: &Challenge) -> Option<String> {
+    let mut discovery = Discovery::new(net.home().target.as_url(), challenge);
+    while let Some(ask) = discovery.poll_ask()
+        && ask.step == AuthStep::ResourceMetadata
+    {
+        let answer = net.send(ask.step, Outgoing::get(&ask.url)).await;
+        net.annotate_last(discovery.handle_answer(&answer));
+    }
+    Some(requested_scopes(&discovery.finish(), challenge)?.join(" "))
 }
 
 impl Authorizer {

@@ -1,42 +1,92 @@
 //! Dynamic client registration (RFC 7591), which is used when no other client is available.
 
 use model::Reason;
-use model::report::ClientAuthentication;
+use model::report::{AuthStep, ClientAuthentication};
 use serde_json::{Value, json};
+use url::Url;
 
+use crate::authorizer::malformed;
 use crate::client::{Client, Proof};
 use crate::metadata::ServerMetadata;
-use crate::net::{Answer, Fault};
+use crate::net::{Answer, Fault, Net, Outgoing};
+use crate::place;
 use crate::secret::Secret;
 use crate::token::Refusal;
 
 /// The maximum length of a client ID or secret.
 const MAX_BYTES: usize = 4096;
 
+/// Registers a client for a login with this callback and scope.
+pub(super) async fn register(
+    net: &mut Net,
+    endpoint: &Url,
+    server: &ServerMetadata,
+    redirect_uri: &str,
+    scope: Option<&str>,
+) -> Result<Registered, Refusal> {
+    let shown = place::shown(endpoint);
+    if !place::is_secure_transport(endpoint) {
+        return Err(malformed(format!(
+            "the registration endpoint {shown} does not use https"
+        )));
+    }
+    net.allow_through_proxy(endpoint.clone());
+
+    // Some servers let a client request only its registered scope. Others refuse to register the
+    // scope of a resource, and allow any scope without one.
+    let post = |scope| {
+        Outgoing::post(
+            endpoint,
+            "application/json",
+            request(server, redirect_uri, scope),
+        )
+    };
+    let mut answer = net.send(AuthStep::Registration, post(scope)).await;
+    if scope.is_some()
+        && answer
+            .as_ref()
+            .is_ok_and(|answer| matches!(answer.status, 400 | 403 | 422))
+    {
+        answer = net.send(AuthStep::Registration, post(None)).await;
+    }
+
+    read(&answer, server).map_err(|refusal| {
+        net.annotate_last(Some(refusal.detail.clone()));
+        Refusal {
+            detail: format!("the registration endpoint {shown} {}", refusal.detail),
+            ..refusal
+        }
+    })
+}
+
 /// Builds the registration request. The client is public if the server allows.
-pub(super) fn request(server: &ServerMetadata, redirect_uri: &str) -> String {
+fn request(server: &ServerMetadata, redirect_uri: &str, scope: Option<&str>) -> String {
     // OpenID Connect Registration §2: a native client has only loopback callbacks.
     let application_type = if redirect_uri.starts_with("https:") {
         "web"
     } else {
         "native"
     };
-    json!({
+    let mut body = json!({
         "client_name": "Parallax",
         "application_type": application_type,
         "redirect_uris": [redirect_uri],
         "grant_types": ["authorization_code", "refresh_token"],
         "response_types": ["code"],
         "token_endpoint_auth_method": method(server).as_str(),
-    })
-    .to_string()
+    });
+    if let Some(scope) = scope {
+        body["scope"] = scope.into();
+    }
+    body.to_string()
 }
 
 fn method(server: &ServerMetadata) -> ClientAuthentication {
+    // Before release 2.4, the Python SDK's server lists Basic but finds no client in that header.
     let preferred = [
         ClientAuthentication::None,
-        ClientAuthentication::Basic,
         ClientAuthentication::Post,
+        ClientAuthentication::Basic,
     ];
     let Some(listed) = &server.auth_methods else {
         return ClientAuthentication::None;
@@ -59,10 +109,7 @@ pub(super) struct Registered {
 
 /// Parses a registration response. If it states no authentication method, the requested one is
 /// assumed.
-pub(super) fn read(
-    answer: &Result<Answer, Fault>,
-    server: &ServerMetadata,
-) -> Result<Registered, Refusal> {
+fn read(answer: &Result<Answer, Fault>, server: &ServerMetadata) -> Result<Registered, Refusal> {
     let down = |detail: String| Refusal {
         reason: Reason::AuthServerDown,
         detail,
@@ -187,6 +234,7 @@ mod tests {
         let asked: Value = serde_json::from_str(&request(
             &server("[\"none\"]"),
             "http://127.0.0.1:1/callback",
+            None,
         ))
         .unwrap();
         assert_eq!(asked["application_type"], "native");

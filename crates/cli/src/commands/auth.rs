@@ -1,5 +1,7 @@
 //! `parallax auth login URL`: runs the interactive OAuth login.
 
+mod again;
+pub(super) mod browser;
 pub(super) mod flow;
 mod loopback;
 mod paste;
@@ -7,16 +9,18 @@ pub(super) mod recipient;
 
 use std::path::{Path, PathBuf};
 
+use auth::internal::UserTokens;
 use auth::login::{BadCallback, Request};
 use auth::{Fault, Refusal, TokenSet, Way};
 use clap::{Args, Subcommand};
-use dial::{Dialer, DialerOptions, SetupError, TlsOptions};
+use dial::{ClientIdentity, Dialer, DialerOptions, SetupError, TlsOptions};
 use model::target::TargetUrlError;
 use model::{Class, Period, TargetUrl};
 
 use crate::commands::probe::credential::{self, CredentialError};
 use crate::token_file::{self, TokenFileError};
 use crate::{api, exit};
+use browser::Browser;
 use flow::{ClientOptions, Flow, FlowOptions};
 use recipient::Recipient;
 
@@ -37,9 +41,10 @@ enum AuthCommand {
 /// Arguments of `parallax auth login`.
 #[derive(Debug, Args)]
 struct LoginArgs {
-    /// URL of the MCP endpoint
-    #[arg(value_name = "URL")]
-    url: String,
+    /// URL of the MCP endpoint. Without it, the coordinator repeats the login of --monitor, with that
+    /// monitor's certificates, client and scope
+    #[arg(value_name = "URL", required_unless_present = "monitor")]
+    url: Option<String>,
     /// Save the tokens to this file (mode 0600), replacing its contents
     #[arg(long, value_name = "FILE", required_unless_present = "monitor")]
     out: Option<PathBuf>,
@@ -77,6 +82,12 @@ struct LoginArgs {
     /// PEM file with CA certificates to trust in addition to the system's. Repeatable
     #[arg(long, value_name = "FILE")]
     ca_file: Vec<PathBuf>,
+    /// PEM file with a client certificate for mutual TLS
+    #[arg(long, value_name = "FILE", requires = "client_key")]
+    client_cert: Option<PathBuf>,
+    /// PEM file with the private key for --client-cert
+    #[arg(long, value_name = "FILE", requires = "client_cert")]
+    client_key: Option<PathBuf>,
 }
 
 /// Error from `parallax auth login`.
@@ -121,6 +132,12 @@ pub(crate) enum Error {
     /// A call to the coordinator's API failed.
     #[error("{0}")]
     Api(#[from] api::Error),
+    /// The coordinator cannot begin to repeat a login.
+    #[error("{0}; to log in from this host instead, also pass the monitor's URL")]
+    Repeat(api::Error),
+    /// The proxy's URL is invalid.
+    #[error("{0}")]
+    Proxy(#[from] crate::proxy::ProxySettingError),
     /// The monitor's name is invalid, or it cannot use tokens for this target.
     #[error("--monitor {name}: {problem}")]
     Monitor { name: String, problem: String },
@@ -132,8 +149,8 @@ pub(crate) enum Error {
 impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::Url(_) | Self::Monitor { .. } => exit::USAGE,
-            Self::Api(error) => error.exit_code(),
+            Self::Url(_) | Self::Monitor { .. } | Self::Proxy(_) => exit::USAGE,
+            Self::Api(error) | Self::Repeat(error) => error.exit_code(),
             Self::Credential(error) => error.exit_code(),
             Self::File(_) | Self::Setup(_) | Self::Port { .. } | Self::Browser { .. } => {
                 exit::CONFIG
@@ -160,13 +177,13 @@ pub(crate) async fn run(args: AuthArgs) -> Result<(), Error> {
 }
 
 async fn log_in(args: &LoginArgs) -> Result<(), Error> {
-    let target: TargetUrl = args.url.parse()?;
+    let named: Option<TargetUrl> = args.url.as_deref().map(str::parse).transpose()?;
     let request = args.request()?;
 
     // Check the destination first, so that the user does not log in for nothing.
     let recipient = match &args.monitor {
         Some(name) => {
-            Some(Recipient::check(&args.api, name, &target, args.replace_credential).await?)
+            Some(Recipient::check(&args.api, name, named.as_ref(), args.replace_credential).await?)
         }
         None => None,
     };
@@ -174,34 +191,87 @@ async fn log_in(args: &LoginArgs) -> Result<(), Error> {
         drop(token_file::lock("--out", out).await?);
     }
 
-    let dialer = Dialer::new(DialerOptions {
-        tls: TlsOptions {
-            extra_roots: args.ca_file.clone(),
-            client: None,
-        },
-        ..DialerOptions::default()
-    })?;
-    let flow = Flow {
+    let browser = Browser {
         options: &args.flow,
-        request,
-        target,
-        dialer,
-        way: Way::default(),
         timeout: args.timeout,
         timeout_flag: "--timeout",
         is_stdout_reserved: false,
     };
-    let tokens = flow.run().await?;
+    if let Some(recipient) = recipient
+        .as_ref()
+        .filter(|known| known.has_login() && named.is_none())
+    {
+        if args.needs_this_host() {
+            return Err(Error::Monitor {
+                name: recipient.id().to_string(),
+                problem: "these options begin a new login, which does not keep the previous client and scope; also pass the monitor's URL, or omit them".to_owned(),
+            });
+        }
+        if let Some(saved) =
+            again::log_in(&args.api, recipient.id(), &browser, args.scope.clone()).await?
+        {
+            args.flow
+                .report_saved(&saved.issuer, saved.is_renewable, &recipient.destination());
+            return Ok(());
+        }
+    }
 
+    let tokens = args
+        .log_in_from_this_host(browser, request, named, recipient.as_ref())
+        .await?;
     let destination = match recipient {
         Some(recipient) => recipient.save(&args.api, &tokens).await?,
         None => args.save_to_file(&tokens).await?,
     };
-    args.flow.report_saved(&tokens, &destination);
+    args.flow
+        .report_saved(&tokens.issuer, tokens.refresh_token.is_some(), &destination);
     Ok(())
 }
 
 impl LoginArgs {
+    /// Returns whether the arguments describe another login than the monitor's previous one.
+    const fn needs_this_host(&self) -> bool {
+        self.client_id.is_some()
+            || self.issuer.is_some()
+            || !self.ca_file.is_empty()
+            || self.client_cert.is_some()
+            || self.flow.needs_this_host()
+    }
+
+    async fn log_in_from_this_host(
+        &self,
+        browser: Browser<'_>,
+        request: Request,
+        named: Option<TargetUrl>,
+        recipient: Option<&Recipient>,
+    ) -> Result<UserTokens, Error> {
+        let target = match named {
+            Some(target) => target,
+            None => recipient.map(Recipient::url).unwrap_or_default().parse()?,
+        };
+        let files = self.client_cert.clone().zip(self.client_key.clone());
+        let mut dialer = Dialer::new(DialerOptions {
+            tls: TlsOptions {
+                extra_roots: self.ca_file.clone(),
+                client: files.map(|(certificates, key)| ClientIdentity { certificates, key }),
+            },
+            ..DialerOptions::default()
+        })?;
+        if let Some(roots) = recipient.and_then(Recipient::roots) {
+            dialer = dialer.clone().trusting(&roots).unwrap_or(dialer);
+        }
+
+        let flow = Flow {
+            browser,
+            request,
+            target,
+            dialer,
+            way: Way::default(),
+            api: recipient.map(|_| &self.api),
+        };
+        flow.run().await
+    }
+
     /// Saves the tokens to `--out`. Returns a phrase that describes the destination.
     async fn save_to_file(&self, tokens: &TokenSet) -> Result<String, Error> {
         let out = self.out.as_deref().unwrap_or_else(|| Path::new(""));

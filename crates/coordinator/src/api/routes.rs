@@ -9,6 +9,7 @@ mod maintenance;
 mod monitors;
 mod reports;
 mod resources;
+mod server_logins;
 mod sessions;
 mod slos;
 mod status_pages;
@@ -67,6 +68,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(results());
     all.extend(maintenance::operations());
     all.extend([probe(), monitor_probe(), monitor_reports(), monitor_trial()]);
+    all.extend(server_logins::operations());
     all.extend(super::traces::operations());
     all.extend(contracts());
     all.extend(resources::operations());

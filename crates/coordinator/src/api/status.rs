@@ -24,7 +24,6 @@ use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::warnings::{from_detail, texts};
 use super::{Shared, contract, convert};
-use crate::credentials::login_state::login_url;
 use crate::diagnostics::traceroute;
 use crate::monitors::maintenance;
 use crate::monitors::warnings::Warning;
@@ -67,9 +66,8 @@ fn probe_notes(view: &MonitorDetail) -> String {
 /// Returns a sentence to append about an ended login, about a login check, or about how to get one.
 fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
     if let Some(cause) = state.monitors.credentials.ended_login(&monitor.id) {
-        let url = login_url(&monitor.spec).unwrap_or_else(|| "URL".to_owned());
         return format!(
-            ". The monitor's login has ended. {cause}. Log in again on the monitor's page, or run `parallax auth login {url} --monitor {}`",
+            ". The monitor's login has ended. {cause}. Log in again on the monitor's page, or run `parallax auth login --monitor {}`",
             monitor.id
         );
     }

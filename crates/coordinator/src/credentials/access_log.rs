@@ -12,7 +12,8 @@ use model::{Monitor, MonitorId, MonitorSpec, Reason};
 
 use super::Credentials;
 use super::entry::Entry;
-use super::login_state::login_url;
+use super::login_state::{login_url, verdict_delay};
+use crate::base::clock::unix_ms;
 
 /// How long token requests or checks must keep failing before the authorization server counts as
 /// down. The fourth of either comes after about a minute, so a restart of that server passes.
@@ -133,6 +134,12 @@ impl AccessLog {
         (latest >= verdict_since.max(first + MIN_ISSUER_OUTAGE)).then_some(first)
     }
 
+    /// Returns the latest rejection since `since`, if it was of a token before the one from `got_at`.
+    fn earlier_token_rejected_at(&self, id: &MonitorId, got_at: Ms, since: Ms) -> Option<Ms> {
+        let known = self.rejections.get(id)?;
+        (known.token < got_at && known.latest >= since).then_some(known.latest)
+    }
+
     /// Returns whether the target has rejected two tokens during the refusal that began at `since`.
     fn is_new_token_rejected(&self, id: &MonitorId, since: Ms) -> bool {
         let previous = self.rejections.get(id).and_then(|it| it.previous);
@@ -190,7 +197,7 @@ impl Credentials {
 
     /// Records an edit outside the spec that can change whether the monitor is refused.
     pub(crate) fn record_access_edit(&self, id: &MonitorId) {
-        let at = crate::base::clock::unix_ms(telemetry::clock::wall());
+        let at = unix_ms(telemetry::clock::wall());
         if let Some((_, edit)) = self.lock().log.settings.get_mut(id) {
             *edit = Some(AccessEdit {
                 at,
@@ -273,7 +280,12 @@ impl Credentials {
             // Without an earlier token, the address of the authorization server may be wrong.
             let down = state.log.issuer_down_since(id, since);
             let answered_at = got_at.max(state.log.issuer_responses.get(id).copied());
-            let unanswered = issuer_down_at.filter(|at| answered_at < Some(*at));
+            // The refusals of the token that expired during the outage are still its effect.
+            let rejected_at =
+                got_at.and_then(|got_at| state.log.earlier_token_rejected_at(id, got_at, since));
+            let awaits_probes = rejected_at
+                .is_some_and(|at| unix_ms(telemetry::clock::wall()) < at + verdict_delay(spec));
+            let unanswered = issuer_down_at.filter(|at| answered_at < Some(*at) || awaits_probes);
             if let Some(since) = down.filter(|_| got_at.is_some()).or(unanswered) {
                 let checked = state.log.check_errors.get(id).cloned();
                 let detail = checked.or_else(|| view.as_ref()?.detail.clone());
@@ -375,6 +387,7 @@ mod tests {
                     since: 0,
                 }),
                 secret_ends_at: None,
+                login_ends_at: None,
                 lapses: Default::default(),
             };
             let id = monitor.id.clone();

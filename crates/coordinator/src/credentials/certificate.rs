@@ -32,7 +32,7 @@ pub(super) fn problems(spec: &MonitorSpec) -> Vec<FieldError> {
 mod tests {
     use super::super::view::expiries;
     use super::*;
-    use api_types::credential::ExpirySource;
+    use crate::credentials::view::ExpirySource;
     use rcgen::{CertificateParams, KeyPair};
     use serde_json::json;
 

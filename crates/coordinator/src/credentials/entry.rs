@@ -1,6 +1,7 @@
 //! The stored form of a credential, and the API request that replaces one.
 
 use auth::Secret;
+use auth::internal::LoginEnd;
 use auth::renewal::{Access, Record, Refused};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::monitor::{Authorization, Secret as SpecSecret};
@@ -59,6 +60,8 @@ pub(super) struct Entry {
     pub(super) spent: Vec<String>,
     /// The past periods without a valid token.
     pub(super) lapses: Lapses,
+    /// The end of a login as of its latest renewal.
+    pub(super) login_end: Option<LoginEnd>,
 }
 
 impl Entry {
@@ -101,6 +104,7 @@ impl Entry {
             "tokens": expose(&self.update.tokens),
             "spent": self.spent,
             "lapses": self.lapses,
+            "login_end": self.login_end.map(LoginEnd::to_json),
             "has_record": record.is_some(),
             "refresh": record.and_then(|r| r.refresh.as_ref()).map(Secret::expose),
             "access": access.map(|access| json!({
@@ -165,6 +169,7 @@ impl Entry {
             record: json["has_record"].as_bool()?.then_some(record),
             spent: spent.filter_map(text).collect(),
             lapses: serde_json::from_value(json["lapses"].clone()).unwrap_or_default(),
+            login_end: LoginEnd::from_json(&json["login_end"]),
         })
     }
 }

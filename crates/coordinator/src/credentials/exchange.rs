@@ -2,6 +2,7 @@
 
 use std::panic::AssertUnwindSafe;
 
+use auth::internal::LoginEnd;
 use auth::{Refusal, Secret, Token};
 use futures_util::FutureExt as _;
 use model::{MonitorId, Reason};
@@ -14,6 +15,8 @@ pub(super) struct FinishedRequest {
     /// The refresh token that was sent.
     pub(super) sent: Option<Secret>,
     pub(super) answer: Result<Token, FailedRequest>,
+    /// The end of the login, if the response states one.
+    pub(super) login_end: Option<LoginEnd>,
 }
 
 /// A token request that returned no token.
@@ -43,9 +46,9 @@ pub(super) const fn internal_error(detail: String) -> Refusal {
 
 /// Runs a token request and converts a panic into a refusal. The renewal would otherwise wait
 /// forever.
-pub(super) async fn catch_panic(
-    ask: impl Future<Output = Result<Token, FailedRequest>>,
-) -> Result<Token, FailedRequest> {
+pub(super) async fn catch_panic<T>(
+    ask: impl Future<Output = Result<T, FailedRequest>>,
+) -> Result<T, FailedRequest> {
     let answer = AssertUnwindSafe(ask).catch_unwind().await;
     answer.unwrap_or_else(|_| {
         tracing::error!("a token request panicked");
@@ -59,7 +62,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_in_a_token_request_is_retryable() {
-        let answer = catch_panic(async { panic!("boom") }).await;
+        let answer = catch_panic::<Token>(async { panic!("boom") }).await;
         let refusal = answer.unwrap_err().refusal;
         assert_eq!(refusal.reason, Reason::ProberInternal);
         assert!(!refusal.is_final);

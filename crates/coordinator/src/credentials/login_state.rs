@@ -1,18 +1,23 @@
 //! Reports when a person's login has ended, and when it has just been renewed.
 
 use alerting::internal::Logins;
-use api_types::credential::ExpirySource;
 use auth::renewal::Ms;
 use model::monitor::Grant;
 use model::{Monitor, MonitorId, MonitorSpec};
 
 use super::access_log::is_key;
+use super::view::ExpirySource;
 use super::{Credentials, MonitorCredential, view};
 use crate::base::clock::unix_ms;
 use crate::base::sync::copy_in_batches;
 
 /// How long a verdict may take to reflect a login, in addition to two probe intervals.
 const VERDICT_MARGIN: Ms = 60_000;
+
+/// Returns how long a monitor's verdict may take to reflect a new token.
+pub(super) fn verdict_delay(spec: &MonitorSpec) -> Ms {
+    2 * spec.interval.duration().as_secs() * 1000 + VERDICT_MARGIN
+}
 
 impl Credentials {
     /// Returns a sentence about why a monitor's login has ended, if it has.
@@ -49,13 +54,11 @@ impl Credentials {
 
     /// Records a new login, about which the earlier probes show nothing.
     pub(super) fn record_login(&self, monitor: &Monitor, now: Ms) {
-        let interval = monitor.spec.interval.duration().as_secs() * 1000;
-
         let mut state = self.lock();
         state.log.clear_rejections(&monitor.id);
         state
             .new_logins
-            .insert(monitor.id.to_string(), now + 2 * interval + VERDICT_MARGIN);
+            .insert(monitor.id.to_string(), now + verdict_delay(&monitor.spec));
     }
 }
 

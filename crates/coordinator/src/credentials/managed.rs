@@ -1,6 +1,7 @@
 //! The renewer's state for one credential.
 
-use auth::internal::TokenEndpoint;
+use auth::Token;
+use auth::internal::{LoginEnd, TokenEndpoint};
 use auth::renewal::{Ms, Renewal};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::{Monitor, Reason};
@@ -31,6 +32,8 @@ pub(super) struct ManagedCredential {
     pub(super) first_check_at: Ms,
     /// Whether a proxy or firewall may have refused the latest token request.
     pub(super) may_be_blocked: bool,
+    /// Whether the token endpoint did not respond properly to its latest check.
+    pub(super) has_failed_check: bool,
 }
 
 impl ManagedCredential {
@@ -85,7 +88,36 @@ impl ManagedCredential {
             discovered_issuer: None,
             first_check_at: 0,
             may_be_blocked: false,
+            has_failed_check: false,
         }
+    }
+
+    /// Applies a new token, and the end of the login that its response stated.
+    pub(super) fn handle_token(&mut self, token: Token, stated_end: Option<LoginEnd>, at: Ms) {
+        let is_rotated = token.refresh.is_some() && token.refresh != self.renewal.record().refresh;
+        let seconds = i64::try_from(at / 1000).unwrap_or(i64::MAX);
+        self.entry.login_end =
+            LoginEnd::after_renewal(self.login_end(), stated_end, is_rotated, seconds);
+        self.has_failed_check = false;
+        self.renewal.handle_token(token, at);
+    }
+
+    fn login_end(&self) -> Option<LoginEnd> {
+        let Some(TokenSource::User(tokens)) = &self.source else {
+            return None;
+        };
+        self.entry.login_end.or(tokens.end)
+    }
+
+    /// Returns whether a renewal waits to be retried after an outage of the token endpoint. Checks then
+    /// only watch for the endpoint's return, because the token requests show its state.
+    pub(super) fn awaits_endpoint(&self) -> bool {
+        let trouble = self.renewal.trouble();
+        trouble.is_some_and(|trouble| trouble.reason == Reason::AuthServerDown)
+            && !self.may_be_blocked
+            && !self.renewal.is_busy()
+            && self.endpoint.is_some()
+            && self.poll_timeout().is_some()
     }
 
     /// Returns whether the credential works, and no token request shows the state of its
@@ -147,6 +179,7 @@ impl ManagedCredential {
             generation: self.monitor.generation,
             trouble: self.renewal.trouble().cloned(),
             secret_ends_at: self.source.as_ref().and_then(TokenSource::secret_ends_at),
+            login_ends_at: self.login_end().and_then(LoginEnd::deadline),
         })
     }
 }

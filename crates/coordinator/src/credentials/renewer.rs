@@ -255,7 +255,8 @@ impl Renewer {
                             id,
                             version,
                             sent,
-                            answer,
+                            login_end: answer.as_ref().ok().and_then(|(_, end)| *end),
+                            answer: answer.map(|(token, _)| token),
                         }
                     });
                 }
@@ -281,6 +282,7 @@ impl Renewer {
             id,
             version,
             answer,
+            login_end,
             ..
         } = done;
         let at = now();
@@ -297,7 +299,7 @@ impl Renewer {
         match answer {
             Ok(token) => {
                 self.credentials.count(TokenRequestResult::Token);
-                managed.renewal.handle_token(token, at);
+                managed.handle_token(token, login_end, at);
                 // A server that issues tokens is up, so failing checks must prove their worth again.
                 if was_down {
                     managed.endpoint = None;

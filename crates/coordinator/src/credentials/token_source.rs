@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use auth::internal::{LoginEnd, UserTokens};
 use auth::renewal::{Access, Ms, Record};
 use auth::{
     AssertionOptions, Authorizer, Challenge, Client, Credential, Home, KeyCertificate, Net, Proof,
-    Refusal, Secret, SigningKey, Token, TokenSet, Way,
+    Refusal, Secret, SigningKey, Token, Way,
 };
 use dial::{Dialer, Origin};
 use http::HeaderValue;
@@ -22,7 +23,7 @@ pub(super) enum TokenSource {
     /// An OAuth client, which caches the discovery result from its last token request.
     Client(Arc<Authorizer>),
     /// A user's original token set. The current refresh token is in the renewal record.
-    User(Box<TokenSet>),
+    User(Box<UserTokens>),
 }
 
 /// The reason why a monitor has no token source.
@@ -43,7 +44,8 @@ pub(super) fn read(from: &Authorization, url: &TargetUrl) -> Result<TokenSource,
         Grant::TokenSet => {
             let text = from.tokens.as_ref().ok_or(SourceError::Missing)?;
             let invalid = |problem: String| SourceError::Invalid("tokens", problem);
-            let set = TokenSet::read(text.expose()).map_err(|error| invalid(error.to_string()))?;
+            let set =
+                UserTokens::read(text.expose()).map_err(|error| invalid(error.to_string()))?;
             if !set.is_for(url.as_url()) {
                 let own = model::text::line(&set.url, 120);
                 return Err(invalid(format!(
@@ -203,14 +205,14 @@ pub(super) fn route(dialer: Dialer, spec: &MonitorSpec) -> (Dialer, Home) {
     (dialer, home)
 }
 
-/// Requests one token.
+/// Requests one token. Also returns the end of a login, if the response states one.
 pub(super) async fn ask(
     dialer: Dialer,
     spec: &MonitorSpec,
     source: TokenSource,
     refresh: Option<Secret>,
     now: i64,
-) -> Result<Token, FailedRequest> {
+) -> Result<(Token, Option<LoginEnd>), FailedRequest> {
     let mut net = net(dialer, spec, &source);
     let answer = match (source, refresh) {
         (TokenSource::Client(authorizer), _) => {
@@ -221,9 +223,9 @@ pub(super) async fn ask(
             if token.is_err() && was_cached && !authorizer.knows_the_way() {
                 token = obtain(&authorizer, &mut net, now).await;
             }
-            token
+            token.map(|token| (token, None))
         }
-        (TokenSource::User(set), Some(refresh)) => set.exchange(&refresh, &mut net, now).await,
+        (TokenSource::User(set), Some(refresh)) => set.renew(&refresh, &mut net, now).await,
         // Not expected, because a renewal without a refresh token makes no requests.
         (TokenSource::User(_), None) => Err(Refusal {
             reason: Reason::AuthCredentialRefused,

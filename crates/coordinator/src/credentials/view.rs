@@ -1,7 +1,7 @@
 //! The status of a credential, as the API reports it.
 
 use api_types::Time;
-use api_types::credential::{CredentialStatus, ExpirySource};
+use api_types::credential::{self as wire, CredentialStatus};
 use auth::renewal::{Ms, Record, Trouble};
 use model::credential::{CredentialState, ExpiryWarning};
 use model::monitor::Grant;
@@ -25,6 +25,8 @@ pub(super) struct RenewalStatus {
     pub(super) trouble: Option<Trouble>,
     /// When the secret of a registered client expires, in seconds since the Unix epoch.
     pub(super) secret_ends_at: Option<i64>,
+    /// When the user must log in again, in seconds since the Unix epoch.
+    pub(super) login_ends_at: Option<i64>,
 }
 
 /// An expiry time of a credential, and its source.
@@ -33,6 +35,32 @@ pub(crate) struct Expiry {
     /// Seconds since the Unix epoch.
     pub(crate) at: i64,
     pub(crate) of: ExpirySource,
+}
+
+/// What expires. The API's type for this cannot gain a variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExpirySource {
+    Declared,
+    Bearer,
+    ClientSecret,
+    AccessToken,
+    ClientCertificate,
+    /// The refresh token of a login.
+    Login,
+}
+
+impl ExpirySource {
+    /// Returns the API's value, if it has one. Generated clients reject any other.
+    const fn to_wire(self) -> Option<wire::ExpirySource> {
+        match self {
+            Self::Declared => Some(wire::ExpirySource::Declared),
+            Self::Bearer => Some(wire::ExpirySource::Bearer),
+            Self::ClientSecret => Some(wire::ExpirySource::ClientSecret),
+            Self::AccessToken => Some(wire::ExpirySource::AccessToken),
+            Self::ClientCertificate => Some(wire::ExpirySource::ClientCertificate),
+            Self::Login => None,
+        }
+    }
 }
 
 /// Returns the expiry times that can be derived from a spec.
@@ -72,6 +100,10 @@ pub(super) fn earliest_expiry(
         all.extend(status.secret_ends_at.map(|at| Expiry {
             at,
             of: ExpirySource::ClientSecret,
+        }));
+        all.extend(status.login_ends_at.map(|at| Expiry {
+            at,
+            of: ExpirySource::Login,
         }));
         let record = &status.record;
         let is_renewable = status.grant == Grant::ClientCredentials || record.refresh.is_some();
@@ -137,7 +169,7 @@ pub(super) fn build(
             let at = jiff::Timestamp::from_second(expiry.at).ok()?;
             Some(Time(at))
         }),
-        expires_by: expiry.map(|expiry| expiry.of.into()),
+        expires_by: expiry.and_then(|expiry| Some(expiry.of.to_wire()?.into())),
         warning: warning.map(Into::into),
     })
 }
@@ -192,6 +224,7 @@ mod tests {
             },
             trouble: None,
             secret_ends_at: None,
+            login_ends_at: None,
         }
     }
 
@@ -220,7 +253,7 @@ mod tests {
                     (Known(state), warning.map(Known)),
                     "{left}"
                 );
-                assert_eq!(view.expires_by, Some(Known(ExpirySource::Declared)));
+                assert_eq!(view.expires_by, Some(Known(wire::ExpirySource::Declared)));
             }
         }
         assert!(build(None, &[], now).is_none());

@@ -248,7 +248,7 @@ pub(super) async fn run_probe(
             if !failure.errors.is_empty() && visit.state().agents.fleet.connected() == 0 =>
         {
             let detail = "No agent is connected, so the probe cannot run. Restart the coordinator \
-                          with --local-agent, or add an agent on the Mesh page.";
+                          with the setting local-agent, or add an agent on the Mesh page.";
             Err(Failure::new(failure.status, detail))
         }
         Err(failure) => Err(failure),

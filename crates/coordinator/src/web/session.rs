@@ -185,6 +185,6 @@ pub(super) fn check_origin(state: &AppState, head: &Parts) -> Result<(), Failure
         return Ok(());
     }
     let detail = "The form was sent from another site, so nothing was changed. If the \
-                  coordinator is behind a proxy, set --external-url to the address in the browser.";
+                  coordinator is behind a proxy, set its external-url to the address in the browser.";
     Err(Failure::new(StatusCode::FORBIDDEN, detail))
 }

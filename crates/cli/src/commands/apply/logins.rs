@@ -43,7 +43,7 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
             spec.options.login_check = true;
             style::eprint(&format!(
                 "{id}: only the login will be checked; to monitor the tools, apply it with \
-                 authorization.grant set to token_set, and run `parallax auth login URL --monitor {id}`\n"
+                 authorization.grant set to token_set, and run `parallax auth login --monitor {id}`\n"
             ));
         }
         Ok(report) if report.outcome.reason().is_none() || is_challenge(&report.outcome) => {}

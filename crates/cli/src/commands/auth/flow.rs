@@ -1,19 +1,22 @@
 //! The interactive login that `auth login` and `monitor add --login` share.
 
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 
+use api_types::internal::{CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK};
+use auth::internal::{LoginError, Remedy, UserTokens, begin_login, login_scopes, removable_scopes};
 use auth::login::{self, Login, Request};
-use auth::{Client, Home, Net, Proof, Secret, TokenSet, Way};
+use auth::{Client, Home, Net, Proof, Secret, Way};
 use clap::Args;
 use dial::{Dialer, Origin};
-use model::{Period, TargetUrl};
+use model::TargetUrl;
+use serde_json::Value;
+use url::Url;
 
 use super::Error;
+use super::browser::Browser;
 use super::loopback::Loopback;
-use super::paste::Paste;
 use crate::commands::probe::credential;
-use crate::style;
+use crate::{api, proxy, shell, style};
 
 /// The options that apply only to an interactive login.
 #[derive(Debug, Args)]
@@ -33,14 +36,24 @@ pub(crate) struct FlowOptions {
     resource: Option<String>,
     /// Force the consent prompt. Some authorization servers only issue refresh tokens after it
     #[arg(long, help_heading = "OAuth")]
-    consent: bool,
+    pub(super) consent: bool,
+    /// Log in although the authorization server's metadata does not mention PKCE. Parallax still uses
+    /// PKCE, but cannot know that the server checks it
+    #[arg(long, help_heading = "OAuth")]
+    assume_pkce: bool,
+    /// Host name in the redirect URI, for authorization servers that allow only one [default: 127.0.0.1]
+    #[arg(long, value_name = "HOST", value_parser = ["127.0.0.1", "localhost"])]
+    callback_host: Option<String>,
+    /// HTTP proxy for the login's requests: `env`, or a URL such as `http://host:port`
+    #[arg(long, value_name = "PROXY")]
+    proxy: Option<String>,
     /// Local port for the OAuth redirect [default: any free port]. Set it if the client's redirect
     /// URI is registered with a fixed port: `http://127.0.0.1:PORT/callback`
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     callback_port: Option<u16>,
     /// Command that opens the login URL, which is passed as its last argument
     #[arg(long, value_name = "COMMAND")]
-    browser: Option<PathBuf>,
+    pub(super) browser: Option<PathBuf>,
 }
 
 /// The values of the options that `monitor add` also uses for the client credentials grant.
@@ -68,25 +81,34 @@ impl FlowOptions {
         })
     }
 
+    /// Returns whether an option is set that the coordinator cannot apply when it repeats a login.
+    pub(super) const fn needs_this_host(&self) -> bool {
+        self.client_metadata_url.is_some()
+            || self.resource.is_some()
+            || self.assume_pkce
+            || self.proxy.is_some()
+    }
+
     /// Prints where the tokens were saved, and whether they can be refreshed.
-    pub(crate) fn report_saved(&self, tokens: &TokenSet, destination: &str) {
-        let refresh_note = match tokens.refresh_token {
-            Some(_) => "will be refreshed automatically",
-            None if self.consent => "cannot be refreshed; log in again when they expire",
-            None => {
-                "cannot be refreshed; log in again when they expire, or retry now with \
-                 --consent, which some servers require before they issue refresh tokens"
-            }
+    pub(crate) fn report_saved(&self, issuer: &str, is_renewable: bool, destination: &str) {
+        let refresh_note = if is_renewable {
+            "will be refreshed automatically"
+        } else if self.consent {
+            "cannot be refreshed; log in again when they expire"
+        } else {
+            "cannot be refreshed; log in again when they expire, or retry now with \
+             --consent, which some servers require before they issue refresh tokens"
         };
         style::eprint(&format!(
             "logged in at {}; the tokens were saved {destination} and {refresh_note}\n",
-            model::text::line(&tokens.issuer, 160),
+            model::text::line(issuer, 160),
         ));
     }
 
     /// Binds the listener that receives the OAuth redirect.
-    async fn loopback(&self) -> Result<Loopback, Error> {
-        let bound = Loopback::bind(self.callback_port.unwrap_or_default()).await;
+    pub(super) async fn loopback(&self) -> Result<Loopback, Error> {
+        let host = self.callback_host.as_deref().unwrap_or("127.0.0.1");
+        let bound = Loopback::bind(host, self.callback_port.unwrap_or_default()).await;
         bound.map_err(|source| match self.callback_port {
             Some(port) => Error::Port { port, source },
             None => source.into(),
@@ -94,98 +116,139 @@ impl FlowOptions {
     }
 }
 
-/// One login to one server.
+/// One login to one server, whose requests come from this host.
 pub(crate) struct Flow<'a> {
-    pub(crate) options: &'a FlowOptions,
+    pub(crate) browser: Browser<'a>,
     pub(crate) request: Request,
     pub(crate) target: TargetUrl,
     pub(crate) dialer: Dialer,
     pub(crate) way: Way,
-    /// How long the person may take.
-    pub(crate) timeout: Period,
-    pub(crate) timeout_flag: &'static str,
-    /// Whether stdout is reserved for JSON. The login URL then goes to stderr.
-    pub(crate) is_stdout_reserved: bool,
+    /// The coordinator that gets the tokens. Its client ID metadata document may be used.
+    pub(crate) api: Option<&'a api::Options>,
 }
 
 impl Flow<'_> {
     /// Lets the person log in, and returns the tokens without saving them.
-    pub(crate) async fn run(&self) -> Result<TokenSet, Error> {
-        let loopback = self.options.loopback().await?;
+    pub(crate) async fn run(&self) -> Result<UserTokens, Error> {
+        let setting = self.browser.options.proxy.as_deref().unwrap_or_default();
         let home = Home {
             target: self.target.clone(),
             origin: Origin::Operator,
-            proxy: None,
+            proxy: proxy::choose(setting, &self.target, |name| std::env::var(name).ok())?,
             address: None,
             typed: self.request.issuer.iter().cloned().collect(),
             way: self.way.clone(),
             user_agent: probe::Contact::default().user_agent(),
         };
-
         let mut net = Net::new(&self.dialer, home);
-        let challenge = probe::challenge(&mut net, &self.target).await;
+        let (login, loopback) = self.begin(&mut net).await?;
+
+        self.describe(&login);
+        let read = |query: &str| login::read_callback(&login, query);
+        let code = self.browser.authorize(&login.url, loopback, read).await?;
+
+        // Use a new client, because the first one's time budget ran out while the user logged in.
+        let mut net = Net::new(&self.dialer, net.home().clone());
+        let now = telemetry::clock::wall().as_second();
+        let tokens = UserTokens::obtain(login, &mut net, &code, now).await;
+        tokens.map_err(Error::Refused)
+    }
+
+    async fn begin(&self, net: &mut Net) -> Result<(Login, Loopback), Error> {
+        let options = self.browser.options;
+        let loopback = options.loopback().await?;
+        let challenge = probe::challenge(net, &self.target).await;
         let challenge = challenge.map_err(|fault| Error::Target {
             url: self.target.clone(),
             fault,
         })?;
-        let home = net.home().clone();
-        let login = login::begin(&mut net, &challenge, &self.request, &loopback.uri()).await;
-        let login = login.map_err(Error::Refused)?;
 
-        let code = self.authorize(&login, loopback).await?;
-
-        // Use a new client, because the first one's time budget ran out while the user logged in.
-        let mut net = Net::new(&self.dialer, home);
-        let now = telemetry::clock::wall().as_second();
-        login
-            .finish(&mut net, &code, now)
-            .await
-            .map_err(Error::Refused)
-    }
-
-    /// Shows the login URL, and returns the code from the redirect or from a pasted URL.
-    async fn authorize(&self, login: &Login, mut loopback: Loopback) -> Result<Secret, Error> {
         let callback = loopback.uri();
-        let paste = Paste::open(self.options.browser.is_some());
-        self.open_login_url(login)?;
-
-        let pasted = async {
-            match paste {
-                Some(paste) => paste.wait(login, &callback).await,
-                None => std::future::pending().await,
-            }
+        let error = match begin_login(
+            net,
+            &challenge,
+            &self.request,
+            &callback,
+            options.assume_pkce,
+        )
+        .await
+        {
+            Ok(login) => return Ok((login, loopback)),
+            Err(error) => error,
         };
-        tokio::select! {
-            biased;
-            code = pasted => Ok(code?),
-            code = loopback.wait(|query| login::read_callback(login, query)) => Ok(code?),
-            () = tokio::time::sleep(self.timeout.duration()) => {
-                Err(Error::Timeout { limit: self.timeout, flag: self.timeout_flag })
-            }
+        if error.remedy == Some(Remedy::NameDocument)
+            && let Some(document) = self.coordinator_document().await
+        {
+            drop(loopback);
+            let loopback = Loopback::at(LOOPBACK_CALLBACK).await?;
+            let request = Request {
+                metadata_document: Some(document),
+                ..self.request.clone()
+            };
+            let begun = begin_login(
+                net,
+                &challenge,
+                &request,
+                LOOPBACK_CALLBACK,
+                options.assume_pkce,
+            )
+            .await;
+            return Ok((begun.map_err(with_remedy)?, loopback));
         }
+        Err(with_remedy(error))
     }
 
-    /// Prints the login URL, and opens it if `--browser` was given.
-    fn open_login_url(&self, login: &Login) -> Result<(), Error> {
-        style::eprint("open this URL in a browser to log in:\n");
-        let line = format!("{}\n", login.url);
-        if self.is_stdout_reserved {
-            style::eprint(&line);
-        } else {
-            style::print(&line)?;
-        }
-
-        let Some(command) = &self.options.browser else {
-            return Ok(());
-        };
-        let started = Command::new(command)
-            .arg(login.url.as_str())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .spawn();
-        started.map(drop).map_err(|source| Error::Browser {
-            command: command.clone(),
-            source,
-        })
+    async fn coordinator_document(&self) -> Option<Url> {
+        let document: Value = self
+            .api?
+            .call(&api::Request::get(CLIENT_DOCUMENT_PATH))
+            .await
+            .ok()?;
+        document["client_id"].as_str()?.parse().ok()
     }
+
+    /// Prints the rights that the login asks for, and what it assumes.
+    fn describe(&self, login: &Login) {
+        let scopes = login_scopes(login).join(" ");
+        if !scopes.is_empty() {
+            style::eprint(&format!(
+                "the login requests these scopes: {}\n",
+                model::text::line(&scopes, 1000)
+            ));
+        }
+        if self.request.scope.is_none()
+            && !removable_scopes(login).is_empty()
+            && let Some(option) = shell::option("scope", &scopes)
+        {
+            style::eprint(&format!(
+                "a monitor should have few rights; to remove some, stop now, and repeat the command with a part of {option}\n"
+            ));
+        }
+        if !login.server.has_s256() {
+            style::eprint("warning: the authorization server does not state that it checks PKCE\n");
+        }
+    }
+}
+
+/// Adds the option that may help to an error.
+fn with_remedy(
+    LoginError {
+        mut refusal,
+        remedy,
+    }: LoginError,
+) -> Error {
+    refusal.detail += match remedy {
+        None => "",
+        Some(Remedy::NameIssuer) => {
+            "; if you trust the authorization server, pass its URL with --issuer"
+        }
+        Some(Remedy::CheckIssuer) => "; check --issuer",
+        Some(Remedy::NameClient) => "; register a client there and pass its ID with --client-id",
+        Some(Remedy::NameDocument) => {
+            "; pass the URL of a client ID metadata document with --client-metadata-url, or the ID of a \
+             client that you registered with --client-id. A coordinator with a public HTTPS URL has such a document"
+        }
+        Some(Remedy::AssumePkce) => "; if it does support PKCE, pass --assume-pkce",
+    };
+    Error::Refused(refusal)
 }

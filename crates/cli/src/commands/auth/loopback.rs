@@ -9,6 +9,7 @@ use auth::login::BadCallback;
 use listen::Acceptor;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use url::Url;
 
 /// Maximum size of a request head. The code and state take a few hundred bytes.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -18,23 +19,37 @@ const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A listener that waits for one redirect.
 pub(super) struct Loopback {
     listener: Acceptor,
+    /// The name under which the browser reaches it.
+    host: String,
     port: u16,
 }
 
 impl Loopback {
     /// Listens on `port`, or on any free port if `port` is 0.
-    pub(super) async fn bind(port: u16) -> io::Result<Self> {
+    pub(super) async fn bind(host: &str, port: u16) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let port = listener.local_addr()?.port();
         Ok(Self {
             listener: Acceptor::new(listener),
+            host: host.to_owned(),
             port,
+        })
+    }
+
+    /// Listens at a callback that a client is registered with.
+    pub(super) async fn at(callback: &str) -> io::Result<Self> {
+        let url: Url = callback.parse().map_err(io::Error::other)?;
+        let bound = Self::bind(url.host_str().unwrap_or_default(), url.port().unwrap_or(80)).await;
+        bound.map_err(|error| {
+            io::Error::other(format!(
+                "cannot listen at {url}: {error}; stop the process that uses this port"
+            ))
         })
     }
 
     /// Returns the redirect URI of this listener.
     pub(super) fn uri(&self) -> String {
-        format!("http://127.0.0.1:{}/callback", self.port)
+        format!("http://{}:{}/callback", self.host, self.port)
     }
 
     /// Waits for a redirect and returns the result of `read`. Requests for other paths or with the

@@ -7,7 +7,7 @@ use std::io::{IsTerminal as _, stdin};
 use std::time::Duration;
 
 use auth::Secret;
-use auth::login::{BadCallback, Login, read_callback};
+use auth::login::BadCallback;
 use rustix::io::ioctl_fionread;
 use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
@@ -44,7 +44,7 @@ impl Paste {
     /// Asks for the URL until it has a code or a refusal. Never returns once stdin is closed.
     pub(super) async fn wait(
         mut self,
-        login: &Login,
+        read: impl Fn(&str) -> Result<Secret, BadCallback>,
         callback: &str,
     ) -> Result<Secret, BadCallback> {
         style::eprint(
@@ -59,7 +59,7 @@ impl Paste {
                 continue;
             }
 
-            match read_callback(login, query(url)) {
+            match read(query(url)) {
                 Err(BadCallback::State | BadCallback::NoCode) => {}
                 // An incomplete copy can lack `iss`.
                 Err(BadCallback::Issuer(issuer)) if issuer.is_empty() => {}

@@ -3,7 +3,7 @@
 use api_types::apply::ApplyRequest;
 use api_types::credential::CredentialRequest;
 use api_types::monitors::{ManagedBy, Monitor};
-use auth::TokenSet;
+use auth::internal::UserTokens;
 use auth::place::canonical;
 use model::monitor::{Authorization, Grant, Secret};
 use model::{MonitorDefinition, MonitorId, TargetUrl};
@@ -14,7 +14,6 @@ use crate::api::batch::{Change, Sender};
 use crate::api::{self, Options, Request, monitor_path, monitors};
 use crate::commands::monitor::settings;
 use crate::monitor_file::{Definitions, Variables};
-use crate::shell;
 
 /// An existing monitor that can use the tokens.
 pub(super) struct Recipient {
@@ -24,11 +23,11 @@ pub(super) struct Recipient {
 }
 
 impl Recipient {
-    /// Checks that the monitor probes `target`, and that it uses a login or may switch to one.
+    /// Checks that the monitor probes `target` if there is one, and that it uses a login or may switch to one.
     pub(super) async fn check(
         api: &Options,
         name: &str,
-        target: &TargetUrl,
+        target: Option<&TargetUrl>,
         may_switch: bool,
     ) -> Result<Self, Error> {
         let refused = |problem: String| Error::Monitor {
@@ -40,7 +39,7 @@ impl Recipient {
             .map_err(|error| refused(error.to_string()))?;
         let monitor = monitors::read(api, id.as_str()).await?.monitor;
 
-        if !has_target(&monitor, target) {
+        if target.is_some_and(|target| !has_target(&monitor, target)) {
             let url = model::text::line(&monitor.url().unwrap_or_default(), 120);
             return Err(refused(format!(
                 "the monitor's target is {url}; log in to that URL instead"
@@ -67,10 +66,33 @@ impl Recipient {
         })
     }
 
+    pub(super) const fn id(&self) -> &MonitorId {
+        &self.monitor.id
+    }
+
+    /// Returns whether the monitor already has the grant of a login.
+    pub(super) const fn has_login(&self) -> bool {
+        self.switched.is_none()
+    }
+
+    pub(super) fn url(&self) -> String {
+        self.monitor.url().unwrap_or_default()
+    }
+
+    /// Returns the monitor's own CA certificates.
+    pub(super) fn roots(&self) -> Option<dial::Roots> {
+        self.monitor.definition()?.ca.as_ref()?.parse().ok()
+    }
+
+    /// Returns a phrase that describes where the tokens are saved.
+    pub(super) fn destination(&self) -> String {
+        format!("as the credential of monitor {}", self.id())
+    }
+
     /// Saves the tokens in one request. Returns a phrase that describes the destination.
-    pub(super) async fn save(self, api: &Options, tokens: &TokenSet) -> Result<String, Error> {
+    pub(super) async fn save(self, api: &Options, tokens: &UserTokens) -> Result<String, Error> {
+        let destination = self.destination();
         let id = self.monitor.id;
-        let destination = format!("as the credential of monitor {id}");
 
         if let Some(mut spec) = self.switched {
             attach(&mut spec, tokens);
@@ -114,7 +136,7 @@ pub(crate) async fn check_saving(
 }
 
 /// Makes the tokens the credential of `spec`.
-pub(crate) fn attach(spec: &mut MonitorDefinition, tokens: &TokenSet) {
+pub(crate) fn attach(spec: &mut MonitorDefinition, tokens: &UserTokens) {
     let mut authorization = Authorization::new(Grant::TokenSet);
     authorization.tokens = Some(Secret::new(tokens.write().expose()));
     spec.authorization = Some(authorization);
@@ -128,9 +150,7 @@ pub(crate) fn has_target(monitor: &Monitor, target: &TargetUrl) -> bool {
 
 /// Returns the steps that give the monitor a new login.
 pub(crate) fn login_hint(monitor: &Monitor) -> String {
-    let url = monitor.url().and_then(|url| shell::quote(&url));
-    let url = url.as_deref().unwrap_or("URL");
-    let command = format!("parallax auth login {url} --monitor {}", monitor.id);
+    let command = format!("parallax auth login --monitor {}", monitor.id);
 
     if uses_login(monitor) {
         format!("to replace its login, run `{command}`")

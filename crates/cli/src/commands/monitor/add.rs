@@ -89,7 +89,10 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
     let (trial, tokens) = match login_request {
         Some(request) => {
             recipient::check_saving(&args.api, &id, &spec, 0).await?;
-            let tokens = args.login.log_in(request, &spec, args.output).await?;
+            let tokens = args
+                .login
+                .log_in(request, &spec, args.output, &args.api)
+                .await?;
             recipient::attach(&mut spec, &tokens);
             (
                 probe(&args, &login::for_trial(&spec, &tokens)).await?,
@@ -118,9 +121,11 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
     let mut applied = sender.send_one(change).await?;
 
     if let Some(tokens) = &tokens {
-        args.login
-            .flow
-            .report_saved(tokens, &format!("with monitor {id}"));
+        args.login.flow.report_saved(
+            &tokens.issuer,
+            tokens.refresh_token.is_some(),
+            &format!("with monitor {id}"),
+        );
     }
     if !args.output.is_json() {
         // This warning follows with the verdict, unless that already gives it.
@@ -269,7 +274,7 @@ fn review(report: &Report, id: &MonitorId, spec: &mut MonitorDefinition) -> Resu
     if is_advertised(report) && !spec.has_credential() {
         style::eprint(&format!(
             "to monitor the server's tools, add it with --login, or later run `parallax auth login \
-             URL --monitor {id} --replace-credential`\n"
+             --monitor {id} --replace-credential`\n"
         ));
         spec.options.login_check = offer_login_check(id);
         is_failing &= !spec.options.login_check;

@@ -1,6 +1,7 @@
 //! `parallax monitor add --login`: obtains a person's tokens for a new monitor.
 
 use auth::TokenSet;
+use auth::internal::UserTokens;
 use auth::login::Request;
 use clap::Args;
 use dial::{Dialer, DialerOptions};
@@ -11,7 +12,9 @@ use probe::internal::Template;
 use serde_json::{Value, json};
 
 use super::Error;
+use crate::api::Options;
 use crate::commands::auth::Error as LoginError;
+use crate::commands::auth::browser::Browser;
 use crate::commands::auth::flow::{Flow, FlowOptions};
 use crate::data_format::DataFormat;
 
@@ -43,20 +46,24 @@ impl LoginOptions {
         request: Request,
         spec: &MonitorDefinition,
         output: DataFormat,
-    ) -> Result<TokenSet, Error> {
+        api: &Options,
+    ) -> Result<UserTokens, Error> {
         let template =
             Template::new(spec, Usage::Local).map_err(|error| Error::Usage(error.to_string()))?;
         let dialer = Dialer::new(DialerOptions::default()).map_err(LoginError::from)?;
 
         let flow = Flow {
-            options: &self.flow,
+            browser: Browser {
+                options: &self.flow,
+                timeout: self.login_timeout,
+                timeout_flag: "--login-timeout",
+                is_stdout_reserved: output.is_json(),
+            },
             request,
             target: spec.url.clone(),
             dialer: template.dialer(&dialer),
             way: template.network.way(),
-            timeout: self.login_timeout,
-            timeout_flag: "--login-timeout",
-            is_stdout_reserved: output.is_json(),
+            api: Some(api),
         };
         Ok(flow.run().await?)
     }

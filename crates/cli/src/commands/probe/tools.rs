@@ -98,9 +98,11 @@ fn own_command(next: Next) -> Option<String> {
             continue;
         }
 
+        // In `monitor add`, these options apply only to a login.
+        let is_for_login = next == Next::AddMonitor && matches!(flag, "proxy" | "resource");
         command
             .get_arguments()
-            .find(|other| other.get_long() == arg.get_long())?;
+            .find(|other| other.get_long() == arg.get_long() && !is_for_login)?;
         for value in matches.get_raw(id)? {
             words.push(without_secret(arg, value.to_str()?)?);
         }

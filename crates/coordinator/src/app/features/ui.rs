@@ -2,6 +2,7 @@
 
 use super::Parts;
 use crate::base::external_url::{PATH_PROBLEM, path_prefix};
+use crate::credentials::api_logins::ApiLogins;
 use crate::credentials::user_login::LoginDialer;
 use crate::state::Ui;
 
@@ -23,6 +24,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Ui> {
         release_dir: parts.config.release_dir.clone(),
         sso,
         oauth_dialer: LoginDialer(parts.config.oauth_dialer()?),
+        api_logins: ApiLogins::default(),
         external_url: parts.config.external_url.clone(),
         has_tls: parts.config.http_tls.is_some(),
     })

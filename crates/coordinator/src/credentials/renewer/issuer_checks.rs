@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use auth::internal::TokenEndpoint;
-use auth::renewal::Ms;
+use auth::renewal::{Ms, Renewal};
 use futures_util::future::Either;
 use model::MonitorId;
 use serde_json::Value;
@@ -14,7 +14,6 @@ use super::{Renewer, now};
 use crate::base::table::{OnCorrupt, Table};
 use crate::credentials::entry::Entry;
 use crate::credentials::issuer_check::{self, Checked};
-use crate::credentials::managed::ManagedCredential;
 use crate::credentials::token_source;
 
 /// Time between the checks of one token endpoint.
@@ -40,7 +39,11 @@ impl Renewer {
     pub(super) fn start_checks(&mut self) {
         let at = now();
         let (mut groups, mut new) = (BTreeMap::<_, Group>::new(), Vec::new());
-        for (id, managed) in self.managed.iter().filter(|(_, it)| it.needs_checks()) {
+        for (id, managed) in self
+            .managed
+            .iter()
+            .filter(|(_, managed)| managed.needs_checks() || managed.awaits_endpoint())
+        {
             let member = (id.clone(), managed.version);
             match &managed.endpoint {
                 Some(endpoint) => {
@@ -155,11 +158,24 @@ impl Renewer {
 
         let at = now();
         for (id, version) in group {
-            let is_current =
-                |it: &&mut ManagedCredential| it.version == version && it.needs_checks();
-            let Some(managed) = self.managed.get_mut(&id).filter(is_current) else {
+            let Some(managed) = self
+                .managed
+                .get_mut(&id)
+                .filter(|managed| managed.version == version)
+            else {
                 continue;
             };
+            let has_returned = managed.has_failed_check && matches!(checked, Checked::Up(_));
+            // Without any response, the coordinator may also have reached neither server.
+            managed.has_failed_check = matches!(checked, Checked::Down(..) | Checked::Inconclusive);
+            if has_returned && managed.awaits_endpoint() {
+                self.update_renewal(&id, Renewal::handle_replaced);
+                continue;
+            }
+            if !managed.needs_checks() {
+                continue;
+            }
+
             match &checked {
                 Checked::Up(endpoint) => {
                     let before = managed.endpoint.as_ref().and_then(|it| it.usual);

@@ -41,7 +41,7 @@ impl Renewer {
             reason: Reason::AuthCredentialRefused,
             detail: format!(
                 "monitor {by} has already used this single-use refresh token; log in again, \
-                 separately for each monitor: parallax auth login URL --monitor NAME"
+                 separately for each monitor: parallax auth login --monitor NAME"
             ),
             is_final: true,
             refresh: None,

@@ -3,23 +3,25 @@
 
 mod again;
 mod callback;
+mod choices;
+mod client_document;
 mod pending;
 
 use std::sync::Arc;
 
-use auth::login::Request;
-use auth::{Client, Proof, Secret, TokenSet};
+use auth::internal::UserTokens;
 use axum::Router;
 use axum::routing::get;
 use http::StatusCode;
 use model::MonitorSpec;
-use pages::internal::{Field, Input};
 
-use crate::credentials::user_login::{LOOPBACK_CALLBACK, LoginClient};
+use crate::credentials::user_login::LoginClient;
 use crate::web::Web;
 use crate::web::failure::Failure;
-use crate::web::form::{Form, field, options};
+use crate::web::form::Form;
 use crate::web::visit::{Page, Visit};
+pub(super) use choices::option_fields;
+pub(in crate::web) use client_document::client_document;
 pub(super) use pending::Claim;
 pub(in crate::web) use pending::PendingLogins;
 
@@ -49,68 +51,42 @@ fn failure(problem: &str) -> Failure {
     )
 }
 
-/// Returns the fields that few servers need.
-pub(super) fn option_fields(visit: &Visit) -> [Field; 4] {
-    let hint = format!(
-        "Only if you have registered a client. Its callback is {}{CALLBACK_PATH}.",
-        visit.base_url
-    );
-    let checks = options([
-        ("loopback", "The server allows only a loopback callback"),
-        ("consent", "Ask for consent, to get a refresh token"),
-    ]);
-    [
-        field(
-            "login_client_id",
-            "ID of your own client",
-            Input::Text,
-            &hint,
-        ),
-        field(
-            "login_client_secret",
-            "Its secret",
-            Input::Secret,
-            "If it has one.",
-        ),
-        field("login_scope", "Scope of the login", Input::Text, "").with_default("Automatic"),
-        field(
-            "login_options",
-            "If the login fails",
-            Input::Checks(checks),
-            &format!("The loopback callback is {LOOPBACK_CALLBACK}."),
-        ),
-    ]
-}
-
-/// Sends the browser to the server's login. The key must be allowed to save `spec`.
-pub(super) async fn begin(form: &Form<'_>, spec: &MonitorSpec) -> Page {
+/// Sends the browser to the server's login, which repeats `previous` unless the form has other choices.
+/// The key must be allowed to save `spec`.
+pub(super) async fn begin(
+    form: &Form<'_>,
+    spec: &MonitorSpec,
+    previous: Option<&UserTokens>,
+) -> Page {
     let visit = form.visit;
-    let chosen = form.list("login_options");
-    let secret = form.secret("login_client_secret")?;
-    let proof = secret.map_or(Proof::Nothing, |secret| Proof::Secret(Secret::new(secret)));
-    // A renewal must not get more rights than the first login.
-    let first = tokens_in(spec);
-    let request = Request {
-        client: form.text("login_client_id").map(|id| Client { id, proof }),
-        scope: form
-            .text("login_scope")
-            .or_else(|| first.as_ref()?.scope.clone()),
-        resource: first.map(|tokens| tokens.resource),
-        asks_consent: chosen.contains(&"consent"),
-        ..Request::default()
-    };
+    let plan = choices::read(form, previous)?;
+    // A client that is used again is registered with the callback of its first login.
+    let registered = previous.and_then(|tokens| tokens.settings.own_callback.as_deref());
+    let registered =
+        registered.filter(|_| plan.request.client.is_some() && !choices::names_client(form));
 
     // OAuth 2.1 §1.5 allows plain HTTP only on loopback.
     let own = format!("{}{CALLBACK_PATH}", visit.base_url);
     let is_secure = own
         .parse()
         .is_ok_and(|url| auth::place::is_secure_transport(&url));
-    let callback = (is_secure && !chosen.contains(&"loopback")).then_some(own.as_str());
+    let callback =
+        registered.or((is_secure && !choices::needs_loopback(form)).then_some(own.as_str()));
 
     let dialer = &visit.state().features.ui.oauth_dialer;
-    let begun = Box::pin(LoginClient::begin(dialer, spec, &request, callback)).await;
-    let (client, login) = begun.map_err(|refusal| failure(&refusal.detail))?;
+    let begun = Box::pin(LoginClient::begin(dialer, spec, &plan, callback)).await;
+    let (mut client, login) = begun.map_err(|error| failure(&choices::explain(&error)))?;
+    client.uses_loopback |= callback != Some(own.as_str());
+
+    let offered = Vec::from_iter(
+        auth::internal::removable_scopes(&login)
+            .into_iter()
+            .map(str::to_owned),
+    );
     let pending = visit.web.logins.add(form, client, login)?;
+    if plan.request.scope.is_none() && !offered.is_empty() {
+        return callback::choose_scopes(visit, &pending, offered, None).await;
+    }
     callback::hand_off(visit, &pending, None).await
 }
 
@@ -148,6 +124,6 @@ pub(super) async fn claim(form: &mut Form<'_>) -> Result<Option<Claim>, Failure>
 }
 
 /// Returns the tokens that a spec was saved with, unless they are hidden.
-pub(super) fn tokens_in(spec: &MonitorSpec) -> Option<TokenSet> {
-    TokenSet::read(spec.authorization.as_ref()?.tokens.as_ref()?.expose()).ok()
+pub(super) fn tokens_in(spec: &MonitorSpec) -> Option<UserTokens> {
+    UserTokens::read(spec.authorization.as_ref()?.tokens.as_ref()?.expose()).ok()
 }

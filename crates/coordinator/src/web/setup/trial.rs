@@ -99,7 +99,7 @@ pub(super) async fn run(
         form.values.set(RUN, &probe.id);
     }
     if reports().any(|it| it.outcome.reason() == Some(Reason::DnsBlockedAddr)) {
-        let text = "Agents refuse private addresses and plain HTTP, so that a URL cannot reach into their networks. To watch this server, restart an agent with `--allow` and the server's IP address. For the local agent, give that option to the coordinator.";
+        let text = "Agents refuse private addresses and plain HTTP, so that a URL cannot reach into their networks. To watch this server, add its IP address to an agent's setting `allow`, and restart that agent. For the local agent, give that setting to the coordinator.";
         form.content.warnings.push(text.to_owned());
     }
     if form.get("credential").is_empty() && reports().any(login::is_advertised) {

@@ -109,9 +109,8 @@ impl Problem<'_> {
             ];
         }
         if let Some(monitor) = self.ended_login {
-            let url = self.facts.login_url.as_deref().unwrap_or("URL");
             return vec![Specific(format!(
-                "Log in again on the monitor's page, or run: parallax auth login {url} --monitor {monitor}"
+                "Log in again on the monitor's page, or run: parallax auth login --monitor {monitor}"
             ))];
         }
 

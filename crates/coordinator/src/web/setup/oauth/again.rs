@@ -10,6 +10,7 @@ use store::Store as _;
 
 use super::{LOGIN, begin, claim, failure, option_fields, resume};
 use crate::access::keys::Scope;
+use crate::credentials::user_login::latest_login;
 use crate::web::failure::Failure;
 use crate::web::form::Form;
 use crate::web::setup::monitor::Stored;
@@ -53,7 +54,7 @@ pub(super) async fn log_in(
         "The monitor then acts as the account that you use. Its settings and history stay.";
     form.section(
         "Options",
-        "Enter your own client again, if the first login used one.",
+        "The login repeats the client and the scope of the previous one.",
     )
     .is_folded = problem.is_none();
     form.row(option_fields(&visit));
@@ -68,7 +69,8 @@ async fn submit(form: &mut Form<'_>, id: &MonitorId) -> Page {
     let Some(login) = claim(form).await? else {
         form.values
             .set("generation", monitor.generation.to_string());
-        return begin(form, &monitor.spec).await;
+        let previous = latest_login(&form.visit.state().store, &monitor).await?;
+        return begin(form, &monitor.spec, previous.as_ref()).await;
     };
 
     // An edit could have redirected the tokens.

@@ -7,6 +7,7 @@ use axum::extract::RawQuery;
 use axum::response::{IntoResponse as _, Redirect};
 use http::{HeaderValue, header};
 use pages::internal::Input;
+use url::Url;
 
 use super::pending::Pending;
 use super::{CALLBACK_PATH, LOGIN, unknown_login};
@@ -17,22 +18,59 @@ use crate::web::fields::Fields;
 use crate::web::form::{Form, field};
 use crate::web::visit::{Page, Visit};
 
-/// Shows the page that leads to the authorization server.
-pub(super) async fn hand_off(visit: &Visit, pending: &Pending, failure: Option<Failure>) -> Page {
-    let title = format!("Log in at {}", pending.url.host_str().unwrap_or_default());
-    let mut form = Form::new(
+/// The action and the field that choose the scopes.
+const SCOPES: &str = "scopes";
+
+fn start<'a>(visit: &'a Visit, pending: &Pending, url: &Url) -> Result<Form<'a>, Failure> {
+    let title = format!("Log in at {}", url.host_str().unwrap_or_default());
+    let parent = form_url(pending);
+    Form::new(
         visit,
         Scope::Write,
         CALLBACK_PATH,
         &title,
-        (&form_url(pending), "Back to the form"),
-    )?;
+        (&parent, "Back to the form"),
+    )
+}
+
+/// Shows the scopes that the server advertises, so that the person can remove some.
+pub(super) async fn choose_scopes(
+    visit: &Visit,
+    pending: &Pending,
+    offered: Vec<String>,
+    failure: Option<Failure>,
+) -> Page {
+    let mut form = start(visit, pending, &pending.url().await?)?;
+    form.content.intro =
+        "The monitor gets these rights. Remove those that its tool calls do not need.";
+    form.values = Fields::default();
+    for scope in &offered {
+        form.values.add(SCOPES, scope);
+    }
+
+    let checks = Input::Checks(
+        offered
+            .into_iter()
+            .map(|scope| (scope.clone(), scope))
+            .collect(),
+    );
+    form.row([field(SCOPES, "Scopes", checks, "")]);
+    form.content
+        .hidden
+        .push((LOGIN.to_owned(), pending.id.clone()));
+    form.content.buttons.push((SCOPES, "Continue to the login"));
+    form.show(failure).await
+}
+
+/// Shows the page that leads to the authorization server.
+pub(super) async fn hand_off(visit: &Visit, pending: &Pending, failure: Option<Failure>) -> Page {
+    let url = pending.url().await?;
+    let mut form = start(visit, pending, &url)?;
 
     if !pending.client.uses_loopback {
-        form.content.links = vec![(pending.url.to_string(), "Continue to the login")];
+        form.content.links = vec![(url.to_string(), "Continue to the login")];
         // The policy `form-action 'self'` forbids a redirect to another site after a form.
-        let refresh =
-            HeaderValue::try_from(format!("0; url={}", pending.url)).map_err(Failure::internal)?;
+        let refresh = HeaderValue::try_from(format!("0; url={url}")).map_err(Failure::internal)?;
         return Ok(([(header::REFRESH, refresh)], form.show(failure).await?).into_response());
     }
 
@@ -43,7 +81,7 @@ pub(super) async fn hand_off(visit: &Visit, pending: &Pending, failure: Option<F
     form.row([field(
         "open",
         "1. Open the login",
-        Input::Link(pending.url.to_string()),
+        Input::Link(url.to_string()),
         hint,
     )]);
     let hint = "Copy it from the address bar. It starts with http://127.0.0.1.";
@@ -70,13 +108,23 @@ pub(super) async fn receive(Extension(visit): Extension<Visit>, RawQuery(query):
     .await
 }
 
-/// Receives the URL of a loopback callback. Parallax never requests it.
+/// Receives the choice of scopes, or the URL of a loopback callback. Parallax never requests that URL.
 pub(super) async fn paste(Extension(visit): Extension<Visit>) -> Page {
     let pending = visit
         .web
         .logins
         .by_id(&visit, visit.form.get(LOGIN))
         .ok_or_else(unknown_login)?;
+    if visit.form.get("action") == SCOPES {
+        return match pending.keep_scopes(&visit.form.all(SCOPES)).await {
+            Ok(()) => hand_off(&visit, &pending, None).await,
+            Err(offered) => {
+                let failure = Failure::field("/scopes", "Select at least one scope.");
+                choose_scopes(&visit, &pending, offered, Some(failure)).await
+            }
+        };
+    }
+
     let (_, rest) = visit
         .form
         .get("callback")

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use auth::TokenSet;
+use auth::internal::{UserTokens, narrow_scopes, removable_scopes};
 use auth::login::Login;
 use http::StatusCode;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -41,7 +41,6 @@ pub(super) struct Pending {
     /// Unlike `state`, this is unknown to the authorization server.
     pub(super) id: String,
     pub(super) state: String,
-    pub(super) url: Url,
     pub(super) client: LoginClient,
     pub(super) form_path: String,
     pub(super) form_values: Fields,
@@ -55,13 +54,13 @@ pub(super) struct Pending {
 enum Stage {
     Waiting(Box<Login>),
     Failed(String),
-    LoggedIn(Box<TokenSet>),
+    LoggedIn(Box<UserTokens>),
     Used,
 }
 
 /// Exclusive access to a login's tokens, so that a refresh token is never used twice.
 pub(in crate::web::setup) struct Claim {
-    pub(in crate::web::setup) tokens: TokenSet,
+    pub(in crate::web::setup) tokens: UserTokens,
     stage: OwnedMutexGuard<Stage>,
 }
 
@@ -94,7 +93,6 @@ impl PendingLogins {
         let new = Arc::new(Pending {
             id: token_hash::new_secret().map_err(Failure::internal)?,
             state: login.state.clone(),
-            url: login.url.clone(),
             client,
             form_path: form.content.action.clone(),
             form_values: form.values.clone(),
@@ -110,7 +108,7 @@ impl PendingLogins {
             all.remove(own[0]);
         }
         if all.len() >= MAX_LOGINS {
-            let detail = "Too many logins are in progress. Try again later, or use parallax monitor add --login.";
+            let detail = "Too many logins are in progress. Try again later.";
             return Err(Failure::new(StatusCode::TOO_MANY_REQUESTS, detail));
         }
         all.push(Arc::clone(&new));
@@ -140,6 +138,29 @@ impl PendingLogins {
 }
 
 impl Pending {
+    /// Returns the authorization URL, while the login waits for its callback.
+    pub(super) async fn url(&self) -> Result<Url, Failure> {
+        match &*self.stage.lock().await {
+            Stage::Waiting(login) => Ok(login.url.clone()),
+            Stage::Failed(_) | Stage::LoggedIn(_) | Stage::Used => Err(unknown_login()),
+        }
+    }
+
+    /// Requests only the scopes in `kept`. If it has none of them, changes nothing and returns the choices.
+    pub(super) async fn keep_scopes(&self, kept: &[String]) -> Result<(), Vec<String>> {
+        if let Stage::Waiting(login) = &mut *self.stage.lock().await {
+            let offered = Vec::from_iter(removable_scopes(login).into_iter().map(str::to_owned));
+            if offered.is_empty() {
+                return Ok(());
+            }
+            if !offered.iter().any(|scope| kept.contains(scope)) {
+                return Err(offered);
+            }
+            narrow_scopes(login, kept);
+        }
+        Ok(())
+    }
+
     /// Handles the login's callback. Fails only if it has had one; [`Self::claim`] reports the other errors.
     pub(super) async fn finish(self: Arc<Self>, query: String) -> Result<(), Failure> {
         uncancellable(async move {
