@@ -39,6 +39,7 @@ mod people;
 mod postgres;
 mod probe_proxy;
 mod promql;
+mod real_logins;
 mod recovery;
 mod regions;
 mod reports;
