@@ -121,7 +121,7 @@ async fn malformed_bodies_get_problem_documents() {
             );
         }
     }
-    assert_eq!(operations_with_body, 35);
+    assert_eq!(operations_with_body, 38);
     coordinator.stop().await;
 }
 

@@ -45,10 +45,7 @@ fn an_ended_login_has_one_warning_whenever_its_renewal_fails() {
             let (headline, text) = &world.messages[0];
             assert!(headline.starts_with("WARNING"), "{headline}");
             assert!(text.contains("invalid_grant"), "{text}");
-            assert!(
-                text.contains("parallax auth login URL --monitor m0"),
-                "{text}"
-            );
+            assert!(text.contains("parallax auth login --monitor m0"), "{text}");
         }
     }
 }
