@@ -7,6 +7,7 @@ mod hooks;
 mod incidents;
 mod maintenance;
 mod monitors;
+mod probes;
 mod reports;
 mod resources;
 mod server_logins;
@@ -20,10 +21,9 @@ use api_types::agents::{AgentListDetail, Token, TokenRequest};
 use api_types::contract::{ApprovalRequest, LockFile};
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
+use api_types::internal::ObservedHistory;
 use api_types::internal::ReviewedContract;
-use api_types::internal::{MonitorTrial, ObservedHistory};
 use api_types::peers::PeerMatrix;
-use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use api_types::summary::Summary;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
@@ -33,13 +33,9 @@ use super::operation::{Body, Operation};
 use super::policy::Auth::{Key, Public};
 use super::policy::Restriction::{AllMonitors, CheckedByHandler, MonitorInPath};
 use super::{
-    agents, backup, contract, enrolment, evidence, health, history, openapi, peers, probes, summary,
+    agents, backup, contract, enrolment, evidence, health, history, openapi, peers, summary,
 };
-use crate::access::keys::Scope::{Admin, Agents, Probe, Read, Write};
-use crate::diagnostics::on_demand;
-
-/// Time added to the longest on-demand probe to get the time limit of its request.
-const PROBE_OVERHEAD: Duration = Duration::from_secs(10);
+use crate::access::keys::Scope::{Admin, Agents, Read, Write};
 
 /// Media types of `/metrics`.
 const METRICS: &[&str] = &[
@@ -67,7 +63,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance::operations());
-    all.extend([probe(), monitor_probe(), monitor_reports(), monitor_trial()]);
+    all.extend(probes::operations());
     all.extend(server_logins::operations());
     all.extend(super::traces::operations());
     all.extend(contracts());
@@ -177,82 +173,6 @@ fn results() -> [Operation; 3] {
         .response::<EvidencePage>(OK)
         .errors(&[INVALID]),
     ]
-}
-
-fn probe() -> Operation {
-    Operation::post("/api/v1/probes", Key(Probe, CheckedByHandler), probes::run)
-        .named(
-            "runProbe",
-            "Probe a target once from selected regions and wait for the agents' reports.",
-        )
-        .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
-        // A probe changes nothing, and must be cancelled when its client disconnects.
-        .unaudited()
-        .request_body::<ProbeRequest>()
-        .response::<RegionalProbe>(OK)
-        .errors(&[
-            StatusCode::TOO_MANY_REQUESTS,
-            StatusCode::INTERNAL_SERVER_ERROR,
-        ])
-}
-
-fn monitor_probe() -> Operation {
-    Operation::post(
-        "/api/v1/monitors/{id}/probe",
-        Key(Probe, MonitorInPath),
-        probes::probe_monitor,
-    )
-    .named(
-        "probeMonitor",
-        "Ask one of a monitor's agents in each region to probe it now. The results count \
-         towards the verdict.",
-    )
-    .response_with(StatusCode::ACCEPTED, Body::Empty)
-    .errors(&[StatusCode::CONFLICT, INVALID])
-}
-
-fn monitor_reports() -> Operation {
-    Operation::post(
-        "/api/v1/monitors/{id}/reports",
-        Key(Probe, MonitorInPath),
-        probes::report_on_monitor,
-    )
-    .named(
-        "runMonitorProbe",
-        "Probe a monitor once, with its credential, and wait for the agents' reports. The results \
-         do not count towards the verdict.",
-    )
-    .query_param(
-        "regions",
-        "Comma-separated regions to probe from. Default: those of the monitor's agents",
-        text(),
-    )
-    .query_param(
-        "timeout",
-        "How long to wait for the reports, 2s to 120s. Default: `total_timeout` plus 10s",
-        text(),
-    )
-    .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
-    .response::<MonitorProbe>(OK)
-    .errors(&[StatusCode::CONFLICT, INVALID])
-}
-
-fn monitor_trial() -> Operation {
-    Operation::post(
-        "/api/v1/monitors/{id}/trials",
-        Key(Probe, MonitorInPath),
-        super::trials::run,
-    )
-    .named(
-        "tryMonitorEdit",
-        "Probe a monitor once with its credential and the calls, headers, expectations and timeouts of \
-         an edited spec, and return the start of each result. Nothing is saved. The key also needs the \
-         scope write.",
-    )
-    .request_body::<model::MonitorSpec>()
-    .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
-    .response::<MonitorTrial>(OK)
-    .errors(&[StatusCode::CONFLICT, INVALID])
 }
 
 fn contracts() -> [Operation; 3] {
