@@ -127,7 +127,7 @@ async fn pasted_advice_adds_a_call_and_an_assertion() {
     );
     assert_eq!(
         call["expect"]["assert"][0],
-        json!({ "json_path": "$.status", "equals": "ok" })
+        json!({ "path": "$", "json_path": "$.status", "equals": "ok" })
     );
 }
 

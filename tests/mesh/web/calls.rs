@@ -154,7 +154,7 @@ async fn rows_edit_assertions_and_keep_those_that_they_cannot_express() {
     let spec = &read(&coordinator, "monitors/docs").await["spec"];
     let expected = json!([
         suggested,
-        { "json_path": "$.db.rows", "min": 2.0 },
+        { "path": "$", "json_path": "$.db.rows", "min": 2.0 },
         { "path": "$.content[0].text", "not_contains": "<b>denied" },
     ]);
     assert_eq!(spec["calls"][0]["expect"]["assert"], expected);

@@ -91,7 +91,7 @@ fn error_advice(error: &ErrorResult, canvas: Canvas) -> String {
 }
 
 pub(super) fn assert_option(assertion: &Assertion) -> Option<String> {
-    shell::option("assert", &serde_json::to_string(assertion).ok()?)
+    shell::option("assert", &model::internal::written_assertion(assertion))
 }
 
 pub(super) fn paragraph(text: &str, canvas: Canvas) -> String {

@@ -7,6 +7,9 @@ use serde_json::Value;
 use super::JsonPath;
 use super::condition::{Condition, Conditions, Document};
 
+/// The `path` beside a `json_path`. Released programs expect every assertion to have one.
+const WHOLE: &str = "$";
+
 /// An assertion on the values that a JSONPath selects. At least one condition is required. If the
 /// path selects several values, each must meet the conditions. If it selects none, the assertion
 /// fails unless `exists` is false.
@@ -53,8 +56,8 @@ pub(super) struct AddedFields {
 #[schemars(rename = "Assertion")]
 struct AssertionFields {
     /// JSONPath (RFC 9535) into the tool call result or health response, for example
-    /// `$.structuredContent.status`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// `$.structuredContent.status`. Beside `json_path`, it is `$` and may be omitted.
+    #[serde(default)]
     #[schemars(with = "JsonPath")]
     path: Option<JsonPath>,
     /// JSONPath into the result's `structuredContent`, or else into its first text that is JSON, for
@@ -106,6 +109,7 @@ impl TryFrom<AssertionFields> for Assertion {
             (Some(path), None) => (path, Document::Whole),
             (None, Some(path)) => (path, Document::Json),
             (None, None) => return Err("has no path; add `json_path` or `path`"),
+            (Some(whole), Some(path)) if whole.query == WHOLE => (path, Document::Json),
             (Some(_), Some(_)) => return Err("has both `path` and `json_path`; remove one"),
         };
         path.added = AddedFields {
@@ -131,7 +135,7 @@ impl From<Assertion> for AssertionFields {
         let added = std::mem::take(&mut assertion.path.added);
         let (path, json_path) = match added.document {
             Document::Whole => (Some(assertion.path), None),
-            Document::Json => (None, Some(assertion.path)),
+            Document::Json => (WHOLE.parse().ok(), Some(assertion.path)),
         };
 
         Self {
@@ -205,6 +209,18 @@ pub fn broken_in_body(assertion: &Assertion, body: &Value) -> Option<String> {
     let conditions = assertion.conditions();
     let violation = conditions.violation(body)?;
     Some(super::words::violation(&conditions, &violation))
+}
+
+/// Returns the JSON that a person would write, without the `path` beside a `json_path`.
+#[must_use]
+pub fn written_assertion(assertion: &Assertion) -> String {
+    let mut fields = serde_json::json!(assertion);
+    if let Value::Object(fields) = &mut fields
+        && fields.contains_key("json_path")
+    {
+        fields.retain(|name, _| name != "path");
+    }
+    fields.to_string()
 }
 
 /// Returns an assertion in words that follow "Expect", such as `field status to equal "ok"`.

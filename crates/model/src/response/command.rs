@@ -1,7 +1,8 @@
 //! Writes the `parallax probe` command that repeats a monitor's probe.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::expect::assertion::written_assertion;
 use crate::monitor::CallSpec;
 use crate::{MonitorSpec, TargetUrl, text};
 
@@ -64,7 +65,7 @@ pub fn probe_command(spec: &MonitorSpec, tool: Option<&str>) -> String {
         .iter()
         .find(|call| Some(call.name.as_str()) == tool);
     let assertions = call.iter().flat_map(|call| &call.expect.assertions);
-    let assertions = assertions.map(|assertion| option("--assert", &json!(assertion).to_string()));
+    let assertions = assertions.map(|assertion| option("--assert", &written_assertion(assertion)));
     let all = private_options(spec, call).into_iter().chain(assertions);
     for option in all.chain(options(spec)) {
         if command.len() + option.len() < MAX_COMMAND_BYTES {
@@ -151,6 +152,8 @@ fn variable(prefix: &str, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn command(spec: Value, tool: Option<&str>) -> String {

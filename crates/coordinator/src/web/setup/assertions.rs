@@ -117,10 +117,10 @@ impl Row {
             return None;
         };
         let field = match (fields.remove("path"), fields.remove("json_path")) {
+            (_, Some(Value::String(path))) => path.trim_start_matches(['$', '.']).to_owned(),
             (Some(path), _) if path == TEXT_PATH => String::new(),
             // A filter is easier to read in words.
             (Some(Value::String(path)), _) if !path.contains('?') => path,
-            (_, Some(Value::String(path))) => path.trim_start_matches(['$', '.']).to_owned(),
             _ => return None,
         };
         let (condition, value) = match fields.into_iter().next()? {

@@ -21,7 +21,7 @@ fn json_survives_unchanged() {
     for fields in [
         json!({ "path": "$.error" }),
         json!({ "path": "$.error", "equals": null }),
-        json!({ "json_path": "$.error", "contains": "a", "not_contains": "\u{200b}b" }),
+        json!({ "path": "$", "json_path": "$.error", "contains": "a", "not_contains": "\u{200b}b" }),
     ] {
         assert_eq!(json!(read(fields.clone())), fields);
     }
@@ -31,7 +31,7 @@ fn json_survives_unchanged() {
 fn needs_exactly_one_path() {
     for (fields, fix) in [
         (json!({ "exists": true }), "add `json_path` or `path`"),
-        (json!({ "path": "$", "json_path": "$" }), "remove one"),
+        (json!({ "path": "$.a", "json_path": "$" }), "remove one"),
     ] {
         let error = crate::fields::read::<Assertion>(fields).unwrap_err();
         assert!(error.detail().contains(fix), "{error}");
