@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 29] = [
+const ADDED: [(&str, &str); 30] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
@@ -32,6 +32,7 @@ const ADDED: [(&str, &str); 29] = [
     ("ProbeOutcome", "timing"),
     ("ProbeOutcome", "widgets"),
     ("ProbeSpec", "options_json"),
+    ("ProbeSpec", "required_clients"),
     ("ProbeSpec", "skips_address_checks"),
     ("ProbeSpec", "uses_oauth"),
     ("ReportOpened", "accepts_window_parts"),

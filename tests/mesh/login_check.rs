@@ -1,5 +1,6 @@
 //! The login check in a mesh: verdicts, gates, SLOs and status pages.
 
+mod budget;
 mod faults;
 mod probes;
 mod site;

@@ -54,7 +54,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
         ],
     ),
     ("dial", &["input", "model", "x509"]),
-    ("auth", &["model", "dial"]),
+    ("auth", &["model", "dial", "mcp", "schedule"]),
     ("fetch", &["model", "dial"]),
     ("backup", &["model", "dial", "fetch"]),
     (

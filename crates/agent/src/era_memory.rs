@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use mcp::EraRecord;
 use model::internal::is_old_revision;
 use model::{Class, Era, EraPolicy, Reason, Report, Revision};
+use schedule::internal::Unusual;
 
 /// How often a server is asked for an era that it does not have.
-pub(crate) const DETECTION_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const DETECTION_INTERVAL: Duration = Unusual::AbsentEra.period();
 /// The shortest time between two detections that failures cause. A detection is a second attempt, so
 /// frequent ones would understate the share of probes that fail.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(30);

@@ -6,6 +6,7 @@ mod responder;
 mod responses;
 mod routes;
 mod slow;
+mod unusual;
 
 use crate::other_monitors::OtherMonitors;
 use crate::tool_lists::ToolLists;
@@ -15,6 +16,7 @@ use responder::ResponderLog;
 use responses::ResponseLog;
 use routes::MissingRoutes;
 use slow::SlowDetector;
+use unusual::UnusualRequests;
 
 #[derive(Default)]
 pub(crate) struct MonitorMemory {
@@ -22,6 +24,7 @@ pub(crate) struct MonitorMemory {
     pub(crate) responses: ResponseLog,
     pub(crate) slow_detector: SlowDetector,
     pub(crate) era_checks: EraChecks,
+    pub(crate) unusual: UnusualRequests,
     pub(crate) tool_lists: ToolLists,
     pub(crate) pause_limits: PauseLimits,
     pub(crate) other_monitors: OtherMonitors,
@@ -45,6 +48,7 @@ impl MonitorMemory {
             responses,
             slow_detector,
             era_checks,
+            unusual,
             tool_lists,
             pause_limits,
             other_monitors,
@@ -54,6 +58,7 @@ impl MonitorMemory {
         responses.remove(monitor);
         slow_detector.remove(monitor);
         era_checks.reset(monitor);
+        unusual.reset(monitor);
         tool_lists.remove(monitor);
         pause_limits.remove(monitor);
         other_monitors.remove(monitor);

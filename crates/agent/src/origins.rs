@@ -187,6 +187,13 @@ impl Origins {
         holds.hold_others(&requester.origin, pause, probe_cycle, now);
     }
 
+    /// Pauses one requester, whose own requests are using up a quota.
+    pub(crate) fn pause(&self, requester: &Requester, pause: Duration, now: Instant) {
+        let mut state = self.0.lock();
+        let holds = state.holds_mut(requester.kind);
+        holds.hold(&requester.name, Held::Limited, pause, now);
+    }
+
     /// Applies the pause that a probe's 429 calls for (RFC 6585 section 4).
     ///
     /// A response without `Retry-After` does not extend an existing pause, so that probes that were

@@ -72,7 +72,7 @@ pub(crate) fn outcome(
             has_public_ipv6: facts.has_public_ipv6,
             private_address: facts.private_address.map(octets).unwrap_or_default(),
         }),
-        quota: readings.quota.map(|it| v1::StatedQuota {
+        quota: readings.quota.latest.map(|it| v1::StatedQuota {
             remaining: it.remaining,
             reset_seconds: it.reset_seconds,
         }),
@@ -215,7 +215,13 @@ fn violation(checks: &[CheckReport], ids: &[CheckId]) -> Option<String> {
 fn note(report: &Report) -> Option<String> {
     const ONLY_MODERN: &str = "The server has no legacy era, so TypeScript SDK clients fail unless \
                                they use 2.x with versionNegotiation";
-    violation(&report.checks, &[CheckId::NetAddresses])
+    let shown = [
+        CheckId::NetAddresses,
+        CheckId::HttpStatus,
+        CheckId::RpcNoError,
+        CheckId::SseIdle,
+    ];
+    violation(&report.checks, &shown)
         .or_else(|| model::internal::lacks_legacy_era(report).then(|| ONLY_MODERN.to_owned()))
 }
 

@@ -78,7 +78,12 @@ mod tests {
             });
             let url = "https://issuer.example/".parse().unwrap();
             assert_eq!(
-                local_cause(&[Response { step, url, answer }]),
+                local_cause(&[Response {
+                    step,
+                    url,
+                    answer,
+                    limit: crate::net::RateLimit::default()
+                }]),
                 expected,
                 "{result:?}"
             );

@@ -1,15 +1,18 @@
 //! Checks that a new user can begin a login. It never registers a client or logs in.
 
+mod budget;
 mod endpoints;
 mod failure;
+mod remarks;
 mod sample;
+mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dial::Dialer;
-use model::report::{Auth, AuthState, AuthStep};
+use model::report::{Auth, AuthState, AuthStep, CheckReport};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use url::Url;
@@ -20,12 +23,12 @@ use crate::metadata::{ResourceMetadata, ServerMetadata};
 use crate::net::{Answer, Fault, Home, Net, Outgoing, Response, SharedResponses, Sharing};
 use crate::place;
 use crate::sdk::{Prediction, predict_for_user};
-use endpoints::Remarks;
 pub use failure::LoginFailure;
+use remarks::Remarks;
 
 /// The number of redirects that are followed for one document.
 const MAX_REDIRECTS: usize = 3;
-/// The number of facts that are remembered. An issuer has about six, and a target has one.
+/// The number of facts that are remembered. An issuer has about twelve, and a target has one.
 const MAX_FACTS: usize = 65_536;
 const KEY_ONLY: &str = "no OAuth login is advertised, so only the 401 was checked";
 
@@ -40,6 +43,9 @@ pub struct LoginMemory {
     failing: Mutex<BTreeSet<String>>,
     /// The time since which each token endpoint has returned only 429.
     limited: Mutex<BTreeMap<String, Instant>>,
+    trials: budget::Trials,
+    /// What degraded the last check of each target.
+    findings: Mutex<BTreeMap<String, Vec<CheckReport>>>,
 }
 
 impl std::fmt::Debug for LoginMemory {
@@ -63,6 +69,25 @@ impl LoginMemory {
         std::mem::take(&mut self.unsaved.lock())
     }
 
+    /// Returns what degraded the last check of a target, for a probe that must skip its own.
+    #[must_use]
+    pub fn last_findings(&self, target: &str) -> Vec<CheckReport> {
+        self.findings
+            .lock()
+            .get(target)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// Stores the result of [`Self::last_findings`].
+    pub fn keep_findings(&self, target: &str, findings: Vec<CheckReport>) {
+        let mut all = self.findings.lock();
+        all.remove(target);
+        if !findings.is_empty() && all.len() < MAX_FACTS {
+            all.insert(target.to_owned(), findings);
+        }
+    }
+
     fn has(&self, fact: &str) -> bool {
         self.proven.lock().contains(fact)
     }
@@ -81,6 +106,10 @@ impl LoginMemory {
 pub struct LoginCheck {
     /// What earlier checks have found.
     pub memory: Arc<LoginMemory>,
+    /// Whether the memory outlasts one command, as that of an agent does.
+    pub has_history: bool,
+    /// When the server last got a new release, if that is known.
+    pub released_at: Option<std::time::Instant>,
     /// A hash of the monitor's network settings and timeouts. Checks share responses only if it is equal.
     pub settings: u64,
     /// Whether a success may rest on responses from the last 40 s.
@@ -106,6 +135,8 @@ pub struct CheckedLogin {
     pub failure: Option<LoginFailure>,
     /// An endpoint that seems broken, without proof that every login fails.
     pub warning: Option<String>,
+    /// A rate limit that is used up, or nearly so.
+    pub limit: Option<String>,
 }
 
 impl LoginCheck {
@@ -126,6 +157,7 @@ impl LoginCheck {
                 settings: self.settings,
                 began,
                 accepts_old,
+                is_urgent: self.is_urgent(),
             });
             let mut checked = self.attempt(&mut net, challenges).await;
             checked.auth.total_us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -137,6 +169,11 @@ impl LoginCheck {
         }
     }
 
+    /// Returns whether this is an agent's check for a confirmation, a gate or a person.
+    const fn is_urgent(&self) -> bool {
+        self.has_history && !self.uses_cache
+    }
+
     async fn attempt(&self, net: &mut Net, challenges: &[String]) -> CheckedLogin {
         let challenge = Challenge::read(challenges);
         let mut discovered = discover(net, &challenge).await;
@@ -146,10 +183,10 @@ impl LoginCheck {
         auth.issuer = auth
             .issuer
             .or_else(|| auth.authorization_servers.first().cloned());
-        let oauth = format!("{} has OAuth", place::shown(net.home().target.as_url()));
-        let key_only = format!(
-            "{} has only a key",
-            place::shown(net.home().target.as_url())
+        let target = place::shown(net.home().target.as_url());
+        let (oauth, key_only) = (
+            format!("{target} has OAuth"),
+            format!("{target} has only a key"),
         );
         let had_oauth = !self.accepts_changes && self.memory.has(&oauth);
         let (mut is_key_only, metadata) = (false, net.responses().len());
@@ -167,8 +204,8 @@ impl LoginCheck {
             {
                 is_key_only = true;
                 Ok(Remarks {
-                    warning: None,
                     note: Some(KEY_ONLY.to_owned()),
+                    ..Remarks::default()
                 })
             }
             (None, _) => Err(LoginFailure::of_discovery(&discovered, net.responses())),
@@ -182,7 +219,11 @@ impl LoginCheck {
             self.memory.prove(oauth);
         }
         let failure = result.as_ref().err().cloned();
-        let Remarks { warning, note } = result.unwrap_or_default();
+        let Remarks {
+            warning,
+            note,
+            limit,
+        } = result.unwrap_or_default();
         let problem = failure
             .as_ref()
             .map(|it| it.detail.clone())
@@ -198,6 +239,7 @@ impl LoginCheck {
             prediction,
             failure,
             warning,
+            limit: limit.or_else(|| remarks::scarce_limit(net.responses())),
         }
     }
 }
@@ -224,17 +266,10 @@ async fn has_default_endpoint(net: &mut Net) -> bool {
     let Some(url) = ServerMetadata::assumed(&origin).authorization_endpoint else {
         return false;
     };
-    bare_request(net, &url)
-        .await
-        .is_ok_and(|it| it.status == 400)
-}
-
-async fn bare_request(net: &mut Net, url: &Url) -> Result<Answer, Fault> {
-    let request = Outgoing {
-        wants_body: false,
-        ..Outgoing::get(url)
-    };
-    net.get(AuthStep::ServerMetadata, request).await
+    let answer = net
+        .get(AuthStep::ServerMetadata, Outgoing::get(&url).for_status())
+        .await;
+    answer.is_ok_and(|answer| answer.status == 400)
 }
 
 /// Finds the authorization server as tolerantly as any client does.

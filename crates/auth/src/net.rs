@@ -2,6 +2,8 @@
 
 mod advertised;
 mod challenge;
+mod exchange;
+mod rate_limit;
 mod request;
 mod responses;
 mod shared;
@@ -15,30 +17,19 @@ use dial::internal::EgressProxy;
 use dial::{Alpn, Connection, Dialer, Origin, Progress, Proxy, Sni};
 use http::Method;
 use http::header::{self, HeaderMap, HeaderValue};
-use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use model::report::{AuthExchange, AuthStep};
 use model::{ConnectTo, Phase, Reason, TargetUrl};
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
 use url::Url;
 
-use crate::discovery_cache;
-use crate::metadata::MAX_DOCUMENT_BYTES;
 use crate::secret::Secret;
 pub(crate) use advertised::INTERNAL_ADDRESS;
+pub(crate) use rate_limit::RateLimit;
 pub(crate) use responses::Response;
 pub(crate) use shared::{SharedResponses, Sharing};
 
-/// The maximum size of the status line and headers of a response.
-const MAX_HEAD_BYTES: usize = 16 << 10;
-/// The maximum number of headers in a response.
-const MAX_HEADERS: usize = 100;
-/// Further `WWW-Authenticate` headers are ignored.
-const MAX_CHALLENGES: usize = 4;
 /// The timeout of one request, including the connection setup.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The response timeout for a request that consumes a code or refresh token. Such a request cannot
@@ -84,7 +75,7 @@ pub struct Way {
 pub struct Answer {
     /// The status code.
     pub status: u16,
-    /// The body, at most [`MAX_DOCUMENT_BYTES`].
+    /// The body, at most 64 KiB.
     pub body: Bytes,
     /// The values of the `WWW-Authenticate` headers.
     pub challenges: Vec<String>,
@@ -141,6 +132,12 @@ impl Outgoing {
             wants_body: true,
             is_single_use: false,
         }
+    }
+
+    /// Returns a request of whose response the head and the start of the body are enough.
+    pub(crate) const fn for_status(mut self) -> Self {
+        self.wants_body = false;
+        self
     }
 
     pub(crate) fn post(url: &Url, media: &'static str, body: impl Into<Bytes>) -> Self {
@@ -224,7 +221,7 @@ impl Net {
         let url = outgoing.url.clone();
         let is_target_origin = self.is_target_origin(&outgoing.url);
         let origin = outgoing.url.origin().ascii_serialization();
-        let phase = Mutex::new(Phase::Dns);
+        let (phase, limit) = (Mutex::new(Phase::Dns), Mutex::default());
         let enter = |next: Phase| *phase.lock() = next;
         let timed_out = |_: Elapsed| {
             let reason = request::timeout_reason(*phase.lock());
@@ -242,7 +239,7 @@ impl Net {
             } else {
                 deadline
             };
-            let exchanging = self.exchange(connection, outgoing, &enter);
+            let exchanging = self.exchange(connection, outgoing, &enter, &limit);
             timeout_at(deadline, exchanging).await.map_err(timed_out)?
         };
         let answer = exchange.await;
@@ -255,7 +252,7 @@ impl Net {
         {
             self.set_target_address(answer.address);
         }
-        self.record(step, url, began, &answer);
+        self.record(step, url, began, &answer, limit.into_inner());
         answer
     }
 
@@ -266,79 +263,6 @@ impl Net {
         {
             last.detail = problem;
         }
-    }
-
-    async fn exchange(
-        &self,
-        connection: Connection,
-        outgoing: Outgoing,
-        phase: &(dyn Fn(Phase) + Send + Sync),
-    ) -> Result<Answer, Fault> {
-        let wants_body = outgoing.wants_body;
-        let address = Some(connection.address.ip());
-        phase(Phase::Send);
-        let failed = |error: hyper::Error| {
-            let detail = model::text::line(&error.to_string(), 160);
-            let is_cut = error.is_incomplete_message() || error.is_canceled() || error.is_closed();
-            let reason = if is_cut {
-                Reason::HttpConnClosed
-            } else {
-                Reason::HttpProtocol
-            };
-            Fault::new(reason, detail)
-        };
-        let (mut sender, driver) = http1::Builder::new()
-            .max_buf_size(MAX_HEAD_BYTES)
-            .max_headers(MAX_HEADERS)
-            .handshake(TokioIo::new(connection.io))
-            .await
-            .map_err(failed)?;
-        // Dropping the set aborts the connection task, however this function returns.
-        let mut drivers = JoinSet::new();
-        drivers.spawn(driver);
-        let is_target_origin = self.is_target_origin(&outgoing.url);
-        let host = self.home.way.host.clone().filter(|_| is_target_origin);
-        let request = request::build(outgoing, host, self.home.user_agent.clone())?;
-        phase(Phase::Wait);
-        let response = sender.send_request(request).await.map_err(failed)?;
-        phase(Phase::Receive);
-        let status = response.status().as_u16();
-        let life = discovery_cache::life(response.headers());
-        let challenges = response.headers().get_all(header::WWW_AUTHENTICATE);
-        let challenges = challenges.iter().filter_map(|value| value.to_str().ok());
-        let challenges = challenges.take(MAX_CHALLENGES).map(str::to_owned).collect();
-        let location = response.headers().get(header::LOCATION);
-        let head = Answer {
-            status,
-            body: Bytes::new(),
-            challenges,
-            address,
-            life,
-            location: location.and_then(|to| to.to_str().ok().map(str::to_owned)),
-            session: response.headers().get(challenge::SESSION_ID).cloned(),
-        };
-        if self.sharing.is_some() && (status >= 400 || !wants_body) {
-            let body = shared::read_start(response.into_body()).await;
-            return Ok(Answer { body, ..head });
-        } else if !wants_body {
-            // The body may be a stream that stays open, so do not wait for it.
-            return Ok(head);
-        }
-        let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES);
-        let body = body.collect().await.map_err(|error| {
-            if error.is::<LengthLimitError>() {
-                return Fault::new(
-                    Reason::HttpBodyTooLarge,
-                    "the response is larger than 64 KiB",
-                );
-            }
-            let detail = model::text::line(&error.to_string(), 160);
-            Fault::new(Reason::HttpConnClosed, detail)
-        })?;
-        Ok(Answer {
-            body: body.to_bytes(),
-            ..head
-        })
     }
 
     fn is_target_origin(&self, url: &Url) -> bool {

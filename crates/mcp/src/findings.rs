@@ -13,7 +13,7 @@ use model::{
 use crate::call_result::CallResult;
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::listing::{Collector, Listing};
-use crate::quota::Quota;
+use crate::quota::QuotaLog;
 use crate::sequence::evidence::RawResponse;
 
 const BOTH_CLIENTS: &str = "TypeScript and Python SDK clients";
@@ -52,8 +52,7 @@ pub struct Findings {
     pub(crate) collector: Collector,
     /// The delay that the server requested with `Retry-After`, in seconds from the response.
     pub retry_after: Option<u64>,
-    /// The quota in the last response that stated one.
-    pub(crate) quota: Option<Quota>,
+    pub(crate) quota: QuotaLog,
     /// The responses to the failed steps, by their index in `steps`.
     pub(crate) responses: BTreeMap<usize, RawResponse>,
     pub(crate) call_results: Vec<CallResult>,

@@ -23,6 +23,7 @@
 //!   work around a fault, it reports the clients that would not.
 //! - A step ends when the matching response is complete, even if its stream stays open.
 
+mod additions;
 mod call_result;
 mod classify;
 mod cookies;
@@ -52,11 +53,12 @@ mod valid_schemas;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::additions::{Addition, Part};
     pub use crate::call_result::{CallResult, PlainError, take_call_results};
     pub use crate::findings::{exempt_legacy_clients, untimed};
     pub use crate::json_text::JsonText;
     pub use crate::negotiate::LISTS_BOTH_ERAS;
-    pub use crate::quota::{Quota, stated_quota};
+    pub use crate::quota::{Quota, QuotaLog, stated_quota};
     pub use crate::request::WIDGET_TYPE;
     pub use crate::sequence::depth::Depth;
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};

@@ -6,11 +6,24 @@ use crate::exchange::Head;
 use crate::findings::Findings;
 use crate::retry_after::date;
 
-const HEADER_PAIRS: [(&str, &str); 3] = [
-    ("ratelimit-remaining", "ratelimit-reset"),
-    ("x-ratelimit-remaining", "x-ratelimit-reset"),
-    ("x-rate-limit-remaining", "x-rate-limit-reset"),
+/// The names of the separate headers for the size, the rest and the reset of a quota.
+const HEADERS: [[&str; 3]; 3] = [
+    ["ratelimit-limit", "ratelimit-remaining", "ratelimit-reset"],
+    [
+        "x-ratelimit-limit",
+        "x-ratelimit-remaining",
+        "x-ratelimit-reset",
+    ],
+    [
+        "x-rate-limit-limit",
+        "x-rate-limit-remaining",
+        "x-rate-limit-reset",
+    ],
 ];
+/// A quota of unknown size is scarce below this many requests.
+const FEW_REQUESTS: u32 = 10;
+/// A prober takes one in this many of a scarce quota's requests. Users and other agents may share it.
+const SHARES: u32 = 4;
 /// A reset of at least this many seconds (31 years) is a Unix timestamp.
 const MIN_TIMESTAMP: Duration = Duration::from_secs(1_000_000_000);
 
@@ -22,44 +35,136 @@ pub struct Quota {
     pub remaining: u32,
     /// Time from the response until the quota is restored.
     pub reset_seconds: u32,
+    /// Number of requests in a whole period, if the server states it.
+    pub limit: Option<u32>,
 }
 
-/// Returns the quota in the last response that stated one.
+/// What the responses of one probe have shown about the server's rate limit.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct QuotaLog {
+    /// The quota in the last response that stated one.
+    pub latest: Option<Quota>,
+    /// Whether a response had a rate limit header, even an incomplete one.
+    pub(crate) has_limit: bool,
+    /// The responses after which fewer requests were left than before, and the other later ones.
+    counted: u32,
+    uncounted: u32,
+}
+
+/// Returns what the probe's responses have shown about the server's rate limit.
 #[must_use]
-pub const fn stated_quota(findings: &Findings) -> Option<Quota> {
+pub const fn stated_quota(findings: &Findings) -> QuotaLog {
     findings.quota
+}
+
+impl QuotaLog {
+    pub(crate) fn record(&mut self, head: &Head, wall: Option<Duration>) {
+        let mut names = head.headers.keys().map(http::HeaderName::as_str);
+        if !names.any(|name| name.contains("ratelimit") || name.contains("rate-limit")) {
+            return;
+        }
+        self.has_limit = true;
+
+        let Some(quota) = Quota::read(head, wall) else {
+            return;
+        };
+        match self.latest.replace(quota) {
+            Some(before) if quota.remaining < before.remaining => self.counted += 1,
+            Some(_) => self.uncounted += 1,
+            None => {}
+        }
+    }
+
+    /// Returns whether the quota seems to count only failed and aborted requests.
+    #[must_use]
+    pub const fn counts_only_failures(&self) -> bool {
+        self.uncounted > 0 && self.counted <= self.uncounted
+    }
+
+    /// Returns the quota if it is scarce, and the probe has used some of it.
+    #[must_use]
+    pub fn being_used_up(&self) -> Option<Quota> {
+        self.latest
+            .filter(|quota| quota.is_scarce() && self.counted > 0)
+    }
 }
 
 impl Quota {
     /// Returns the quota with the fewest requests left. A timestamp is measured from the response's
     /// `Date`, or from `wall` if there is none.
-    pub(crate) fn read(head: &Head, wall: Option<Duration>) -> Option<Self> {
-        let fields = head
-            .headers
-            .get_all("ratelimit")
-            .iter()
-            .filter_map(|it| it.to_str().ok());
-        let combined = fields.flat_map(|field| {
-            let policies = field
-                .split(',')
-                .map(|it| parameter(it, "r").zip(parameter(it, "t")));
-            // Version 7 of the draft has one policy, with other names.
-            policies.chain([parameter(field, "remaining").zip(parameter(field, "reset"))])
-        });
-        let separate =
-            HEADER_PAIRS.map(|(left, reset)| Some((head.header(left)?, head.header(reset)?)));
-        let quotas = combined
-            .chain(separate)
-            .flatten()
-            .filter_map(|(remaining, reset)| {
-                let now = head.header("date").and_then(date).or(wall);
-                Some(Self {
-                    remaining: remaining.trim().parse().ok()?,
-                    reset_seconds: seconds_until(reset, now)?,
-                })
+    #[must_use]
+    pub fn read(head: &Head, wall: Option<Duration>) -> Option<Self> {
+        let combined = values(head, "ratelimit").flat_map(|field| {
+            let policies = field.split(',').map(|policy| {
+                let limit = policy_limit(head, policy);
+                Some((limit, parameter(policy, "r")?, parameter(policy, "t")?))
             });
-        quotas.min_by_key(|it| it.remaining)
+            // Version 7 of the draft has one policy, with other names.
+            let only = parameter(field, "remaining").zip(parameter(field, "reset"));
+            policies.chain([only.map(|(left, reset)| (parameter(field, "limit"), left, reset))])
+        });
+        let separate = HEADERS.map(|[limit, left, reset]| {
+            Some((head.header(limit), head.header(left)?, head.header(reset)?))
+        });
+
+        let stated = combined.chain(separate).flatten();
+        let quotas = stated.filter_map(|(limit, remaining, reset)| {
+            let now = head.header("date").and_then(date).or(wall);
+            Some(Self {
+                remaining: remaining.trim().parse().ok()?,
+                reset_seconds: seconds_until(reset, now)?,
+                limit: limit.and_then(|limit| limit.trim().parse().ok()),
+            })
+        });
+        quotas.min_by_key(|quota| quota.remaining)
     }
+
+    /// Returns whether more than half of the quota is used.
+    #[must_use]
+    pub fn is_scarce(&self) -> bool {
+        self.remaining < self.limit.map_or(FEW_REQUESTS, |limit| limit / 2)
+    }
+
+    /// Returns whether the request that this quota answered was the first of its period.
+    #[must_use]
+    pub fn was_unused(&self) -> bool {
+        self.limit
+            .is_some_and(|limit| limit.saturating_sub(self.remaining) <= 1)
+    }
+
+    /// Returns how long to wait before the next request, so that a scarce quota lasts until its reset.
+    #[must_use]
+    pub fn delay(&self) -> Option<Duration> {
+        let reset = Duration::from_secs(self.reset_seconds.into());
+        self.is_scarce()
+            .then(|| (reset * SHARES / (self.remaining + 1)).min(reset))
+    }
+}
+
+impl std::fmt::Display for Quota {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let of = self.limit.map(|limit| format!(" of {limit}"));
+        write!(
+            f,
+            "only {}{} requests are left for the next {} s",
+            self.remaining,
+            of.unwrap_or_default(),
+            self.reset_seconds
+        )
+    }
+}
+
+fn values<'a>(head: &'a Head, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let values = head.headers.get_all(name).into_iter();
+    values.filter_map(|value| value.to_str().ok())
+}
+
+/// Returns the size of the quota that an item of `RateLimit` names.
+fn policy_limit<'a>(head: &'a Head, item: &str) -> Option<&'a str> {
+    let name = item.split(';').next()?.trim();
+    let mut policies = values(head, "ratelimit-policy").flat_map(|field| field.split(','));
+    let policy = policies.find(|policy| policy.split(';').next().map(str::trim) == Some(name))?;
+    parameter(policy, "q")
 }
 
 fn parameter<'a>(text: &'a str, name: &str) -> Option<&'a str> {
@@ -84,6 +189,10 @@ mod tests {
     use super::*;
 
     fn read(lines: &'static str) -> Option<(u32, u32)> {
+        quota(lines).map(|quota| (quota.remaining, quota.reset_seconds))
+    }
+
+    fn quota(lines: &'static str) -> Option<Quota> {
         let mut head = Head {
             status: http::StatusCode::OK,
             headers: http::HeaderMap::new(),
@@ -91,8 +200,28 @@ mod tests {
         for (name, value) in lines.lines().filter_map(|it| it.split_once(": ")) {
             head.headers.append(name, value.parse().unwrap());
         }
-        let quota = Quota::read(&head, Some(Duration::from_secs(1_800_000_000)))?;
-        Some((quota.remaining, quota.reset_seconds))
+        Quota::read(&head, Some(Duration::from_secs(1_800_000_000)))
+    }
+
+    #[test]
+    fn requests_are_delayed_once_half_of_a_quota_is_used() {
+        for (lines, seconds) in [
+            ("ratelimit: limit=20, remaining=10, reset=900", None),
+            ("ratelimit: limit=20, remaining=9, reset=900", Some(360)),
+            ("ratelimit: limit=20, remaining=0, reset=900", Some(900)),
+            (
+                "ratelimit: a;r=39;t=100\nratelimit-policy: b;q=9, a;q=100;w=900",
+                Some(10),
+            ),
+            ("ratelimit: a;r=39;t=100", None),
+            (
+                "ratelimit-limit: 100\nratelimit-remaining: 39\nratelimit-reset: 100",
+                Some(10),
+            ),
+        ] {
+            let delay = quota(lines).unwrap().delay();
+            assert_eq!(delay, seconds.map(Duration::from_secs), "{lines}");
+        }
     }
 
     #[test]

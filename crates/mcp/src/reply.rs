@@ -178,6 +178,11 @@ impl Reader {
         self.sse.is_some() && self.expect == Expect::Stream
     }
 
+    /// Returns the delay that the stream has requested before a reconnection.
+    pub(crate) fn retry(&self) -> Option<Duration> {
+        self.sse.as_ref()?.retry()
+    }
+
     /// Returns the last event id and the requested retry delay, if the stream can be resumed.
     pub(crate) fn resumable(&self) -> Option<(&str, Option<Duration>)> {
         let parser = self.sse.as_ref()?;

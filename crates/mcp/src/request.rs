@@ -6,6 +6,7 @@ use model::{Era, Revision, Step, Transport};
 use serde_json::{Map, Value, json};
 use url::Url;
 
+use crate::additions::{self, Addition, Part};
 use crate::exchange::Request;
 use crate::header;
 use crate::plan::ClientInfo;
@@ -41,6 +42,8 @@ pub(crate) struct ProtocolState {
     pub(crate) declares_elicitation: bool,
     /// Whether to declare the MCP Apps extension.
     pub(crate) declares_widgets: bool,
+    /// What real applications would add to the requests.
+    pub(crate) additions: Vec<&'static Addition>,
 }
 
 impl ProtocolState {
@@ -80,7 +83,8 @@ impl ProtocolState {
             body["id"] = id.into();
         }
         // Omit empty `params` from notifications and `ping`, as the SDKs do.
-        if !params.is_empty() || id.is_some_and(|_| step != Step::Ping) {
+        let omits_empty = id.is_none() || step == Step::Ping || self.adds(Part::EmptyParams);
+        if !params.is_empty() || !omits_empty {
             body["params"] = params.into();
         }
         let mut request = self.post(&body);
@@ -109,10 +113,17 @@ impl ProtocolState {
         params
     }
 
-    /// Builds the response to a server request: success for `ping`, otherwise "method not found".
+    /// Returns whether an addition changes `part`.
+    pub(crate) fn adds(&self, part: Part) -> bool {
+        self.additions.iter().any(|addition| addition.part == part)
+    }
+
+    /// Builds the response to a server request. A monitor has no roots, and supports little else.
     pub(crate) fn response_to(&self, id: &Value, method: &str) -> Request {
         let body = if method == "ping" {
             json!({ "jsonrpc": "2.0", "id": id, "result": {} })
+        } else if method == "roots/list" && self.capabilities().get("roots").is_some() {
+            json!({ "jsonrpc": "2.0", "id": id, "result": { "roots": [] } })
         } else {
             let message = "this client is a monitor and does not support this method";
             json!({ "jsonrpc": "2.0", "id": id,
@@ -184,10 +195,12 @@ impl ProtocolState {
     fn headers(&self) -> HeaderMap {
         let mut headers = HeaderMap::new();
         // Many servers respond with 406 unless both types are listed explicitly.
-        headers.insert(
-            ACCEPT,
-            HeaderValue::from_static("application/json, text/event-stream"),
-        );
+        let accept = if self.adds(Part::Accept) {
+            "text/event-stream, application/json"
+        } else {
+            "application/json, text/event-stream"
+        };
+        headers.insert(ACCEPT, HeaderValue::from_static(accept));
         headers.insert(ACCEPT_ENCODING, CODINGS);
         // Clients send this header even for the revisions that do not define it.
         if let Some(revision) = self.revision
@@ -217,12 +230,15 @@ impl ProtocolState {
         if self.declares_widgets {
             json!({ "extensions": { "io.modelcontextprotocol/ui": { "mimeTypes": [WIDGET_TYPE] } } })
         } else {
-            json!({})
+            additions::members(&self.additions, Part::Capabilities).into()
         }
     }
 
     fn client_info(&self) -> Value {
-        json!({ "name": self.client.name, "version": self.client.version })
+        let mut info = additions::members(&self.additions, Part::ClientInfo);
+        info.insert("name".to_owned(), self.client.name.as_str().into());
+        info.insert("version".to_owned(), self.client.version.as_str().into());
+        info.into()
     }
 }
 
@@ -243,6 +259,7 @@ mod tests {
             },
             declares_elicitation: false,
             declares_widgets: false,
+            additions: Vec::new(),
         }
     }
 

@@ -240,7 +240,7 @@ impl Sequence {
     /// Handles the end of a response body.
     pub fn handle_end(&mut self, exchange: ExchangeId, now: Instant) {
         if self.is_listener(exchange) {
-            return self.close_listener();
+            return self.handle_listener_end(now);
         }
         if self.stream.as_ref().is_some_and(|s| s.exchange == exchange) {
             self.stream = None;

@@ -278,10 +278,10 @@ async fn drive_sequence(
     let mut sequence = Box::new(mcp::internal::with_depth(
         plan.clone(),
         depth,
+        options,
         first_id,
         started,
     ));
-    options.apply(&mut sequence);
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
     let mut received_bytes = 0;

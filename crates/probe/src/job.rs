@@ -12,6 +12,7 @@ use model::expect::HealthSpec;
 
 use crate::network::Network;
 
+use crate::client_check::ClientCheck;
 use crate::contact::Contact;
 
 /// The parts of a probe that a [`Job`] cannot hold.
@@ -19,6 +20,8 @@ use crate::contact::Contact;
 pub struct Extras {
     /// The login check.
     pub login: Option<LoginCheck>,
+    /// The check of the requests that real applications send.
+    pub clients: Option<ClientCheck>,
     /// What the monitor adds to the plan.
     pub options: PlanOptions,
     /// Whether to check the era that the probe did not use, unless the user chose one.

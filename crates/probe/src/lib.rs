@@ -14,6 +14,7 @@ mod address_check;
 mod addresses;
 mod alt_svc;
 mod body;
+mod client_check;
 mod clock;
 mod contact;
 mod driver;
@@ -30,6 +31,7 @@ mod h3;
 mod health;
 mod http3_probe;
 mod job;
+mod late_finding;
 mod link;
 mod login;
 mod meter;
@@ -54,6 +56,7 @@ pub mod internal {
     pub use auth::internal::{LoginCheck, LoginMemory};
 
     pub use crate::address_check::{handshake_at, probe_at};
+    pub use crate::client_check::{ClientCheck, ClientSupport, Rejection};
     pub use crate::entry::run;
     pub use crate::job::Extras;
     pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault};

@@ -1,24 +1,26 @@
 //! Runs a probe with a login check, and adds the check's result to the report.
 
+mod findings;
+
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
+use mcp::ToolCall;
 use mcp::internal::PlanOptions;
-use mcp::{Findings, ToolCall};
-use model::internal::login::{ONLY_VERSION_2, is_challenge, is_failure};
+use model::internal::login::{is_challenge, is_failure, is_only_login};
 use model::report::StepReport;
-use model::{CheckId, Class, Client, Era, Failure, Outcome, Phase, Reason, Report, Severity, Step};
+use model::{CheckId, Class, Failure, Outcome, Reason, Report, Step};
 use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Access};
 use crate::clock::now;
 use crate::job::Extras;
 use crate::report::{self, Surveyed};
-use crate::{Job, Survey, driver, other_era, summary};
+use crate::{Job, Survey, driver, late_finding, other_era};
+use findings::{add_checks, findings};
 
-const UNPROTECTED: &str = "the server is no longer protected: it answers without a credential. If that is intended, turn off login_check";
 /// A tool that no server has. Calling it shows whether calls need a token, and runs nothing.
 const ABSENT_TOOL: &str = "parallax_login_check";
 
@@ -100,6 +102,11 @@ impl Run<'_> {
         }
 
         add_checks(report, &findings, &job.plan.severities);
+        // The 401 counts towards a limit on failed requests too.
+        let quota = surveyed.readings.quota.latest;
+        if let Some(quota) = quota.filter(|quota| quota.is_scarce() && is_only_login(report)) {
+            late_finding::note_quota(report, quota);
+        }
         surveyed
     }
 
@@ -109,7 +116,33 @@ impl Run<'_> {
             driver::survey_with_response(self.dialer, job.clone(), self.options, self.cancel).await;
 
         let survey = &mut surveyed.survey;
-        if survey.report.outcome.reason().is_none() {
+        let log = surveyed.readings.quota;
+        let scarce = log
+            .latest
+            .filter(|quota| quota.is_scarce() && log.counts_only_failures());
+        if survey.report.outcome.reason().is_some() {
+            return surveyed;
+        }
+
+        if let Some(quota) = scarce {
+            let detail = format!(
+                "the login was not checked: the server limits failed requests, and {quota}"
+            );
+            late_finding::note_limit(&mut survey.report, detail);
+            // A skipped check is no recovery.
+            for check in self
+                .login
+                .memory
+                .last_findings(job.plan.url.as_url().as_str())
+            {
+                late_finding::add(
+                    &mut survey.report,
+                    check.id,
+                    true,
+                    check.detail.unwrap_or_default(),
+                );
+            }
+        } else {
             let (mut visit, mut checked) =
                 Box::pin(self.call_anonymously(&job, survey, None)).await;
             // Some servers protect only certain tools.
@@ -125,6 +158,10 @@ impl Run<'_> {
 
             let findings = findings(Some(&visit), checked.as_ref());
             add_checks(&mut survey.report, &findings, &job.plan.severities);
+            let degrading = findings.degrading(&survey.report);
+            self.login
+                .memory
+                .keep_findings(job.plan.url.as_url().as_str(), degrading);
         }
         surveyed
     }
@@ -200,96 +237,6 @@ fn is_call_admitted(report: &Report) -> bool {
     is_admitted(report) || call.and_then(|it| it.reason).is_some_and(is_complaint)
 }
 
-/// The checks of a login, and the one that degrades the probe whatever its default severity.
-struct LoginFindings {
-    checks: Findings,
-    degrading: Option<CheckId>,
-    /// Whether TypeScript 2.x cannot log in, although 1.x can.
-    is_only_version_2: bool,
-}
-
-/// Evaluates a login, or else the `visit` in which a new user's call was not asked for one.
-fn findings(visit: Option<&Report>, checked: Option<&CheckedLogin>) -> LoginFindings {
-    // Gates ignore `auth.challenge`, so that a refusal of the agent rolls no release back.
-    let describe = |check: CheckId, reason: Reason, detail: &str| {
-        if is_failure(Step::Authorize, reason) {
-            (check, format!("new users cannot log in: {detail}"))
-        } else {
-            (
-                CheckId::AuthChallenge,
-                format!("the login could not be checked: {detail}"),
-            )
-        }
-    };
-    let violation = match (checked, visit) {
-        (Some(checked), _) => checked
-            .failure
-            .as_ref()
-            .map(|it| describe(it.check, it.reason, &it.detail)),
-        (None, None) => None,
-        (None, Some(visit)) if is_call_admitted(visit) => {
-            Some((CheckId::AuthUniform, UNPROTECTED.to_owned()))
-        }
-        (None, Some(visit)) => visit
-            .outcome
-            .reason()
-            .filter(|it| *it != Reason::Cancelled)
-            .map(|reason| {
-                let error = summary::plain_summary(visit);
-                describe(
-                    CheckId::AuthChallenge,
-                    reason,
-                    &format!("a request without a credential got no 401: {error}"),
-                )
-            }),
-    };
-    let mut checks = Findings::default();
-    if let Some((id, detail)) = &violation {
-        checks.violate(*id, Step::Authorize, detail);
-    }
-    let mut is_only_version_2 = false;
-    if let Some(checked) = checked {
-        access::check_metadata(&checked.discovered, &mut checks);
-        is_only_version_2 = name_clients(checked, &mut checks);
-    }
-    LoginFindings {
-        checks,
-        degrading: violation.map(|it| it.0),
-        is_only_version_2,
-    }
-}
-
-/// Records the clients that cannot log in. Returns `true` if TypeScript fails only in version 2.x.
-fn name_clients(checked: &CheckedLogin, checks: &mut Findings) -> bool {
-    let (step, prediction) = (Step::Authorize, &checked.prediction);
-    // The obstacle of one client must not hide what stops them all.
-    if let Some(failure) = &checked.failure
-        && is_failure(step, failure.reason)
-    {
-        return false;
-    }
-    if let Some(warning) = &checked.warning {
-        checks.break_clients(Client::ALL, CheckId::AuthAs, step, warning);
-        return false;
-    }
-    for client in Client::ALL {
-        if let Some(it) = prediction.failure(*client, None) {
-            checks.break_clients(&[*client], it.check, step, &it.cause);
-        }
-    }
-    let typescript = |era| prediction.failure(Client::TypeScript, Some(era));
-    let (None, Some(it)) = (typescript(Era::Legacy), typescript(Era::Modern)) else {
-        return false;
-    };
-    checks.break_clients(
-        &[Client::TypeScript],
-        it.check,
-        step,
-        format!("in 2.x, {}", it.cause),
-    );
-    true
-}
-
 /// Ends a report with a failed step, so that a hanging login counts for all of its time.
 fn fail(report: &mut Report, failure: LoginFailure, total_us: u64) {
     let (step, phase, reason) = (
@@ -318,39 +265,4 @@ fn fail(report: &mut Report, failure: LoginFailure, total_us: u64) {
         reason: Some(reason),
         detail: Some(failure.detail),
     });
-}
-
-/// Adds the checks to a report, and updates its outcome and summary.
-fn add_checks(report: &mut Report, found: &LoginFindings, given: &BTreeMap<CheckId, Severity>) {
-    let mut severities = BTreeMap::from_iter(found.degrading.map(|id| (id, Severity::Degrade)));
-    severities.extend(given);
-    for (mut check, _) in found.checks.examined(&severities) {
-        if found.is_only_version_2 && check.breaks(Client::TypeScript) {
-            check.source = format!("{}; {ONLY_VERSION_2}", check.source);
-        }
-        match report.checks.iter_mut().find(|it| it.id == check.id) {
-            Some(known) if !check.passed => *known = check,
-            Some(_) => {}
-            None => report.checks.push(check),
-        }
-    }
-    report.checks.sort_by_key(|it| it.id);
-    let violated = |severity: Severity| -> Vec<CheckId> {
-        let checks = report
-            .checks
-            .iter()
-            .filter(|it| !it.passed && it.severity == severity);
-        checks.map(|it| it.id).collect()
-    };
-    let (fatal, checks) = (violated(Severity::Fail), violated(Severity::Degrade));
-    if report.outcome.reason().is_none() && !fatal.is_empty() {
-        report.outcome = Outcome::Failed(Failure {
-            step: Step::Authorize,
-            phase: Phase::Receive,
-            reason: Reason::CheckViolated,
-        });
-    } else if report.outcome.reason().is_none() && !checks.is_empty() {
-        report.outcome = Outcome::Degraded { checks };
-    }
-    report.summary = summary(report);
 }

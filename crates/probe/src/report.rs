@@ -1,18 +1,19 @@
 //! Combines the state machine's findings and the network observations into a report.
 
+mod certificates;
+
 use std::time::Duration;
 
 use auth::Refusal;
-use mcp::internal::{Quota, RawResponse};
+use mcp::internal::{QuotaLog, RawResponse};
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
 use model::internal::response::{Captured, url_secrets};
-use model::report::{
-    Certificate, CheckReport, Connection, HealthReport, Http3Report, SCHEMA_VERSION,
-};
+use model::report::{CheckReport, HealthReport, Http3Report, SCHEMA_VERSION};
 use model::{CheckId, Client, Outcome, Report, Severity, Step, instance};
 
 use crate::access::{self, Access};
 use crate::addresses::Comparison;
+use crate::client_check::ClientSupport;
 use crate::clock::now;
 use crate::http3_probe;
 use crate::job::Job;
@@ -21,11 +22,7 @@ use crate::redact::{self, Scrubber, Sent};
 use crate::response;
 use crate::results::CallResults;
 use crate::summary::summary;
-
-/// By default, `net.cert_expiry` is violated when a certificate expires within this many seconds
-/// (14 days). A certificate that is valid for less than six weeks uses a third of its lifetime
-/// instead, because it could otherwise be in violation for most of its life.
-const CERTIFICATE_MARGIN: i64 = 14 * 86_400;
+use certificates::check_certificates;
 
 /// Everything that one probe produced.
 #[derive(Debug)]
@@ -43,8 +40,10 @@ pub struct Survey {
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Readings {
-    /// The quota that the server stated.
-    pub quota: Option<Quota>,
+    /// What the responses have shown about a rate limit.
+    pub quota: QuotaLog,
+    /// The result of the check of real applications' requests, if it sent anything unusual.
+    pub clients: Option<ClientSupport>,
     /// Whether a 429 failed the probe, and shows in another way than by a delay that it applies only to this client.
     pub is_own_limit: bool,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
@@ -143,6 +142,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let raw = mcp::internal::take_failing_response(&mut findings);
     let readings = Readings {
         quota: mcp::internal::stated_quota(&findings),
+        clients: None,
         is_own_limit: raw.as_ref().is_some_and(|raw| raw.is_own_limit),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
@@ -368,32 +368,6 @@ fn redact(report: &mut Report, remove_secrets: impl Fn(&mut String)) {
     for text in texts.chain(edge).chain(alternatives) {
         remove_secrets(text);
     }
-}
-
-fn check_certificates(
-    connection: &Connection,
-    days: Option<u32>,
-    wall: jiff::Timestamp,
-    sequence: &mut Sequence,
-) {
-    let Some(tls) = &connection.tls else { return };
-    let Some(end) = tls.not_after() else { return };
-    let left = end.saturating_sub(wall.as_second());
-    let margin = days.map_or_else(|| margin(&tls.chain, end), |days| i64::from(days) * 86_400);
-    let detail = format!(
-        "a certificate in the chain expires in {} d",
-        left.div_euclid(86_400)
-    );
-    let findings = sequence.findings_mut();
-    findings.demand(left >= margin, CheckId::NetCertExpiry, Step::Close, detail);
-}
-
-/// Returns the warning margin in seconds, based on the lifetime of the certificate that expires at
-/// `end`.
-fn margin(chain: &[Certificate], end: i64) -> i64 {
-    model::internal::certificate_lifetime(chain, end).map_or(CERTIFICATE_MARGIN, |lifetime| {
-        CERTIFICATE_MARGIN.min(lifetime / 3)
-    })
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use model::report::CheckReport;
 use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step};
 
 /// The checks whose detail says which users are affected.
-const EXPLAINED: [CheckId; 5] = [
+const EXPLAINED: [CheckId; 6] = [
+    CheckId::RpcNoError,
     CheckId::EraAnswered,
     CheckId::AuthChallenge,
     CheckId::AuthPrm,

@@ -13,6 +13,7 @@ use model::internal::Usage;
 use model::monitor::{AddressFamily, HttpVersions};
 use model::{CheckId, MonitorDefinition, MonitorSpec, Severity};
 
+use crate::client_check::ClientCheck;
 use crate::job::Extras;
 use crate::{Contact, HAS_HTTP3, Job, Network, has_credential};
 
@@ -75,6 +76,8 @@ impl Template {
             checks_widgets: definition.options.widgets,
             extras: Extras {
                 login: definition.options.login_check.then(|| login_check(spec)),
+                // The exporter has no memory, so every scrape would open further sessions.
+                clients: ClientCheck::of(definition).filter(|_| usage != Usage::Exporter),
                 options: PlanOptions::of(&definition.options),
                 checks_other_era: false,
             },
@@ -202,6 +205,8 @@ fn login_check(spec: &MonitorSpec) -> LoginCheck {
         .filter(|it| it.idempotent && !has_cleanup);
     LoginCheck {
         memory: Arc::default(),
+        has_history: false,
+        released_at: None,
         settings: settings.finish(),
         uses_cache: false,
         request_timeout,

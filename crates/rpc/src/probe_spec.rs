@@ -61,6 +61,12 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
         options_json: json_unless_default(&definition.options.for_probe()),
         uses_oauth: spec.authorization.is_some(),
         skips_address_checks: !definition.options.checks_addresses(),
+        required_clients: definition
+            .options
+            .required_clients
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
     }
 }
 
@@ -156,6 +162,8 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
     }
     definition.options = json("options_json", &sent.options_json)?;
     definition.options.address_checks = !sent.skips_address_checks;
+    let required = sent.required_clients.iter();
+    definition.options.required_clients = required.filter_map(|name| name.parse().ok()).collect();
     // A 401 must not count as a success only because the monitor's token is missing.
     definition.options.login_check &= !(sent.uses_oauth && sent.access_token.is_empty());
     Ok(definition)

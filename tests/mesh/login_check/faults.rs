@@ -3,13 +3,13 @@
 use model::{Outcome, Report};
 use serde_json::{Value, json};
 
-use super::probes::Prober;
+use super::probes::{FIRST_REQUESTS, Prober};
 use super::site::{RESOURCE, SERVER, Site, pair};
 
 const APP: &str = "<html><div id=root></div></html>";
-const FAILED: &str = "authorize failed";
+pub(super) const FAILED: &str = "authorize failed";
 
-async fn expect(prober: &Prober, site: &Site, start: &str, words: &str) -> Report {
+pub(super) async fn expect(prober: &Prober, site: &Site, start: &str, words: &str) -> Report {
     let report = prober.run(json!({ "url": site.url() }), false).await;
     let summary = &report.summary;
     assert!(
@@ -19,7 +19,7 @@ async fn expect(prober: &Prober, site: &Site, start: &str, words: &str) -> Repor
     report
 }
 
-async fn with_registration() -> (Prober, Site, Site) {
+pub(super) async fn with_registration() -> (Prober, Site, Site) {
     let (site, issuer) = pair().await;
     issuer.advertise(
         "registration_endpoint",
@@ -43,7 +43,10 @@ async fn each_endpoint_is_judged_by_its_usual_response() {
             let (prober, site, issuer) = with_registration().await;
             issuer.set("/", 200, APP);
             expect(&prober, &site, "healthy", "").await;
-            assert_eq!(issuer.requests(), [SERVER, "/login", "/tokens", "/clients"]);
+            assert_eq!(
+                issuer.requests(),
+                [&FIRST_REQUESTS[..], &["/clients", "POST /clients"]].concat()
+            );
             issuer.set(path, status, text);
             expect(&prober, &site, FAILED, &issuer.origin).await;
         }

@@ -13,6 +13,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::site::{RESOURCE, SERVER, Site, pair};
 
+/// An agent's first check also sends each endpoint the request of a login.
+pub(super) const FIRST_REQUESTS: [&str; 5] =
+    [SERVER, "/login", "/login?", "/tokens", "POST /tokens"];
+
 /// May reach only 127.0.0.1.
 pub(super) struct Prober(Dialer, Arc<LoginMemory>);
 
@@ -40,6 +44,7 @@ impl Prober {
         );
         let login = LoginCheck {
             memory: Arc::clone(&self.1),
+            has_history: true,
             uses_cache,
             ..template.extras.login.unwrap()
         };
@@ -68,7 +73,7 @@ async fn only_a_success_is_cached_and_a_confirmation_ends_it() {
     assert_eq!(prober.scheduled(&site).await, Outcome::Ok);
     issuer.set("/login", 500, "");
     assert_eq!(prober.scheduled(&site).await, Outcome::Ok);
-    assert_eq!(issuer.requests(), [SERVER, "/login", "/tokens"]);
+    assert_eq!(issuer.requests(), FIRST_REQUESTS);
     assert_eq!(
         prober.confirm(&site).await.reason(),
         Some(Reason::Server5xx)
@@ -104,7 +109,7 @@ async fn monitors_share_their_requests_to_one_issuer() {
             Outcome::Ok
         );
     }
-    assert_eq!(issuer.requests(), [SERVER, "/login", "/tokens"]);
+    assert_eq!(issuer.requests(), FIRST_REQUESTS);
 }
 
 #[tokio::test]

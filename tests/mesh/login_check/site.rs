@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::response::IntoResponse as _;
-use http::{Method, StatusCode, Uri, header};
+use http::{HeaderMap, Method, StatusCode, Uri, header};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -15,6 +15,10 @@ pub(super) const SERVER: &str = "/.well-known/oauth-authorization-server";
 struct State {
     responses: BTreeMap<String, (u16, String)>,
     requests: Vec<String>,
+    /// A firewall rejects the requests of this name that have a loopback URL.
+    guarded: Option<&'static str>,
+    /// The headers of every response.
+    headers: HeaderMap,
 }
 
 /// An origin with a fixed response for each JSON-RPC method, `POST PATH` or path.
@@ -34,9 +38,16 @@ impl Site {
             let name = if method == Method::POST {
                 format!("POST {uri}")
             } else {
-                uri.to_string()
+                format!(
+                    "{}{}",
+                    uri.path(),
+                    if uri.query().is_some() { "?" } else { "" }
+                )
             };
             state.requests.push(name.clone());
+            if state.guarded == Some(&name) && format!("{uri}{body}").contains("localhost") {
+                return (StatusCode::FORBIDDEN, "<h1>Forbidden</h1>").into_response();
+            }
             let message: Value = serde_json::from_str(&body).unwrap_or_default();
             let names = [message["method"].as_str(), Some(&name), Some(uri.path())];
             let (status, text) = names
@@ -47,11 +58,12 @@ impl Site {
                 .unwrap_or((404, String::new()));
             let text = text.replace("$ID", &message["id"].to_string());
             let code = StatusCode::from_u16(status).unwrap();
-            match status {
+            let response = match status {
                 401 => (code, [(header::WWW_AUTHENTICATE, text)]).into_response(),
                 307 => (code, [(header::LOCATION, text)]).into_response(),
                 _ => (code, [(header::CONTENT_TYPE, "application/json")], text).into_response(),
-            }
+            };
+            (state.headers.clone(), response).into_response()
         };
         tokio::spawn(axum::serve(socket, axum::Router::new().fallback(respond)).into_future());
         Self { origin, state }
@@ -105,6 +117,25 @@ impl Site {
             .lock()
             .responses
             .insert(path.to_owned(), (status, text.to_owned()));
+    }
+
+    /// Rejects a loopback URL in the request of this name, as the common rules of AWS WAF do.
+    pub(super) fn guard(&self, request: &'static str) {
+        self.state.lock().guarded = Some(request);
+    }
+
+    pub(super) fn set_header(&self, name: &'static str, value: &str) {
+        self.state
+            .lock()
+            .headers
+            .insert(name, value.parse().unwrap());
+    }
+
+    pub(super) fn count(&self, request: &str) -> usize {
+        self.requests()
+            .iter()
+            .filter(|name| *name == request)
+            .count()
     }
 
     pub(super) fn url(&self) -> String {

@@ -308,8 +308,9 @@ fn every_field_that_affects_a_result_reaches_the_agent_and_its_job() {
         let mut without = all.clone();
         without.remove(field);
         let is_applied = received(&without) != received(&all);
-        // The agent applies `address_checks` between probes.
-        let is_needed = affects_result(field) || field == "address_checks";
+        // An agent that lacks these checks can still probe.
+        let is_needed =
+            affects_result(field) || field == "address_checks" || field == "required_clients";
         assert_eq!(is_applied, is_needed, "{field}");
     }
 }

@@ -3,9 +3,8 @@
 //! These checks say nothing about the target's health. They do not use a slot and do not count
 //! towards latency windows or votes. The protocol calls their result a `WallLook`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use model::credential::WallState;
 use model::report::AuthState;
@@ -17,8 +16,6 @@ use super::{Core, now};
 use crate::item::Item;
 use crate::origins::Requester;
 
-/// Minimum time between two checks of a monitor, whatever the result.
-const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// Maximum number of concurrent checks. Further checks wait for their monitor's next slot.
 const MAX_RUNNING: usize = 4;
 /// Upper limit on the timeout of each step of a check.
@@ -27,33 +24,28 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_FINDINGS: usize = 8;
 const MAX_DETAIL_CHARS: usize = 200;
 
-/// The running checks, and when each monitor's last check started.
 #[derive(Default)]
 pub(super) struct AuthChecks {
     pub(super) running: JoinSet<(Arc<Item>, Report)>,
-    last_started: BTreeMap<String, Instant>,
-}
-
-impl AuthChecks {
-    pub(super) fn forget(&mut self, monitor: &str) {
-        self.last_started.remove(monitor);
-    }
 }
 
 impl Core {
-    /// Starts a check if the coordinator assigned it to this agent and the last one was at least an
-    /// hour ago. Called after each of the monitor's scheduled probes.
+    /// Starts a check if the coordinator assigned it to this agent and it is due. Called after each of the monitor's scheduled probes.
     pub(super) fn check_auth(&mut self, monitor: &str) {
         let (at, item) = (now(), self.schedule.items.get(monitor));
         let Some(item) = item.filter(|item| item.checks_auth && !self.is_draining) else {
             return;
         };
-        let last = self.auth_checks.last_started.get(monitor);
-        let is_early =
-            last.is_some_and(|last| at.saturating_duration_since(*last) < CHECK_INTERVAL);
         let requester = Requester::anonymous(&item.url);
         let is_held = self.origins.held(&requester, at).is_some();
-        if is_early || is_held || self.auth_checks.running.len() >= MAX_RUNNING {
+        let is_busy = self.auth_checks.running.len() >= MAX_RUNNING;
+        if is_held
+            || is_busy
+            || !self
+                .memory
+                .unusual
+                .take_session_without_credential(item, at)
+        {
             return;
         }
         let item = Arc::clone(item);
@@ -74,9 +66,6 @@ impl Core {
             ..template.job(plan, &self.config.contact, telemetry::clock::wall())
         };
         let (dialer, cancel) = (template.anonymous_dialer(&self.dialer), self.cancel.clone());
-        self.auth_checks
-            .last_started
-            .insert(item.monitor.clone(), at);
         self.auth_checks.running.spawn(async move {
             let (report, _) = probe::run(&dialer, job, &cancel).await;
             (item, report)

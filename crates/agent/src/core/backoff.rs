@@ -7,7 +7,9 @@
 
 use std::time::Duration;
 
+use mcp::internal::Quota;
 use model::expect::HealthSpec;
+use model::internal::login::is_only_login;
 use model::{Class, Outcome, Reason, Report, TargetUrl};
 use rpc::internal::v1;
 use rpc::limits;
@@ -16,6 +18,8 @@ use schedule::Held;
 use super::{Core, now};
 use crate::item::Item;
 use crate::origins::{BackoffPolicy, Requester, requests};
+
+const MAX_QUOTA_PAUSE: Duration = Duration::from_mins(4);
 
 impl Item {
     /// Returns the identity under which rate limits of this monitor's target are tracked.
@@ -69,6 +73,15 @@ impl Core {
         };
         self.origins
             .handle_rate_limit(requester, report, backoff, at);
+    }
+
+    /// Pauses a monitor that checks only the login, before its 401s use up a quota that users share.
+    pub(super) fn spare_quota(&self, item: &Item, report: &Report, quota: Option<Quota>) {
+        let delay = quota.and_then(|quota| quota.delay());
+        if let Some(pause) = delay.filter(|delay| *delay > item.interval && is_only_login(report)) {
+            self.origins
+                .pause(&item.requester(), pause.min(MAX_QUOTA_PAUSE), now());
+        }
     }
 
     /// Records whether a monitor's probe failed or succeeded. A refusal shows neither.

@@ -110,6 +110,9 @@ impl Core {
         self.memory
             .era_checks
             .handle_item(existing.map(AsRef::as_ref), &item);
+        if let Some(existing) = existing {
+            self.memory.unusual.handle_item(existing, &item, now());
+        }
         let has_same_auth = existing.is_some_and(|existing| existing.has_same_auth(&item));
         let existing = existing.map(|existing| (existing.generation, existing.interval));
         let is_restored = self.schedule.take_restored(&item.monitor);
@@ -141,8 +144,8 @@ impl Core {
         }
         self.windows.recorder.close_monitor(&item.monitor);
         if !same_generation {
-            // The target may have changed, so its last unauthenticated check no longer applies.
-            self.auth_checks.forget(&item.monitor);
+            // The target may have changed, so its last checks no longer apply.
+            self.memory.unusual.reset(&item.monitor);
             self.memory.era_checks.reset(&item.monitor);
             self.widget_checks.reset(&item.monitor);
             self.address_checks.scheduler.remove(&item.monitor);
@@ -219,7 +222,6 @@ impl Core {
             self.memory.remove(monitor);
             self.widget_checks.reset(monitor);
             self.address_checks.scheduler.remove(monitor);
-            self.auth_checks.forget(monitor);
         }
     }
 }

@@ -38,6 +38,7 @@ impl Logins {
         let mut extras = extras.clone();
         if let Some(check) = &mut extras.login {
             (check.memory, check.uses_cache) = (Arc::clone(&self.memory), uses_cache);
+            check.has_history = true;
         }
         extras
     }

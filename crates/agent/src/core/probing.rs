@@ -13,7 +13,7 @@ use dial::internal::MissingRoute;
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
-use probe::internal::{OtherEra, Readings, Surveyed};
+use probe::internal::{Extras, OtherEra, Readings, Surveyed};
 use rpc::internal::v1;
 
 use super::{Core, now};
@@ -157,8 +157,7 @@ impl Core {
         let check = self.memory.era_checks.plan(&item, is_confirmation);
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
         job.plan.keep_listing |= check.due.is_some();
-        let uses_cache = !is_confirmation && !item.is_gated;
-        let extras = self.logins.share(&template.extras, uses_cache);
+        let extras = self.extras(&item, is_confirmation);
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {
             let started = now();
@@ -188,6 +187,22 @@ impl Core {
                 change: comparer.compare(listing).await,
             }
         });
+    }
+
+    /// Returns the extras of one probe, with the unusual requests that are due.
+    fn extras(&mut self, item: &Item, is_confirmation: bool) -> Extras {
+        let uses_cache = !is_confirmation && !item.is_gated;
+        let mut extras = self.logins.share(&item.spec.template.extras, uses_cache);
+        if let Some(login) = &mut extras.login {
+            login.released_at = self.memory.unusual.released_at(&item.monitor);
+        }
+
+        let clients = self.memory.unusual.client_check(item, now());
+        extras.clients = clients.filter(|_| !is_confirmation);
+        if let Some(clients) = &mut extras.clients {
+            clients.lacks_legacy_era = self.memory.era_checks.is_absent(&item.monitor);
+        }
+        extras
     }
 
     pub(super) fn handle_done(&mut self, ended: EndedProbe<FinishedProbe>) {
@@ -227,15 +242,30 @@ impl Core {
         lost.remove_from(&mut done.report, &done.item.spec.template.plan);
     }
 
+    /// Updates what decides the next probes, and adds the faults that earlier checks found to the report.
+    fn learn_from(&mut self, done: &mut FinishedProbe) {
+        self.remember_era(done);
+        self.apply_other_era(done);
+
+        let (item, report) = (&done.item, &mut done.report);
+        if self.schedule.is_current(item) {
+            let clients = done.readings.clients.take();
+            self.memory
+                .unusual
+                .handle_probe(item, report, clients, now());
+        }
+
+        self.track_failure(&item.monitor, report);
+        self.handle_rate_limit(item, &item.requester(), report);
+        self.handle_health_rate_limit(item, report);
+        self.spare_quota(item, report, done.readings.quota.latest);
+    }
+
     /// Spools the records for a finished probe and updates the state that depends on it.
     fn record_result(&mut self, mut done: FinishedProbe) {
         self.excuse_host(&mut done);
         crate::probe_proxy::add_hint(&mut done.report);
-        self.remember_era(&done);
-        self.apply_other_era(&mut done);
-        self.track_failure(&done.item.monitor, &done.report);
-        self.handle_rate_limit(&done.item, &done.item.requester(), &done.report);
-        self.handle_health_rate_limit(&done.item, &done.report);
+        self.learn_from(&mut done);
         let FinishedProbe {
             item,
             cause,

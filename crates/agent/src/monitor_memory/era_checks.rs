@@ -14,7 +14,8 @@ use probe::internal::OtherEra;
 
 use crate::era_memory::DETECTION_INTERVAL;
 use crate::item::Item;
-use run::{EraCheck, version_of};
+use run::EraCheck;
+pub(super) use run::version_of;
 
 /// The usual number of probes for each check.
 const PROBES_PER_CHECK: u32 = 5;

@@ -6,33 +6,59 @@ use model::{CheckId, Reason};
 use tokio::time::Instant;
 use url::Url;
 
+use super::budget::Evidence;
+use super::remarks::{Observations, Remarks};
 use super::sample::{Grade, Role, Sample};
+use super::trial::Trial;
 use super::{LoginCheck, LoginFailure, LoginMemory};
 use crate::metadata::ServerMetadata;
 use crate::net::Net;
 use crate::place;
 
-const NO_REGISTRATION: &str =
-    "the issuer offers no registration, so only clients that already have a client ID can log in";
 /// A rate limit that lasts this long could hide an outage, so it becomes a warning.
 const MAX_LIMITED: Duration = Duration::from_hours(1);
 
-/// What is known about a login that has not failed.
-#[derive(Default)]
-pub(super) struct Remarks {
-    /// An endpoint that seems broken, without proof that every login fails.
-    pub(super) warning: Option<String>,
-    /// What the check could not confirm.
-    pub(super) note: Option<String>,
-}
-
-/// Returns the stored name of the fact that an endpoint has responded without an error. An endpoint
-/// is known by its metadata, so that a mistyped URL inherits the expectation.
-fn fact(metadata_url: &Url, role: Role) -> String {
+/// Returns the stored name of the fact that an issuer's endpoint has responded without an error, at
+/// whatever URL.
+fn role_fact(metadata_url: &Url, role: Role) -> String {
     format!("{} {}", place::shown(metadata_url), role.name())
 }
 
+/// The stored names of what is known about one endpoint.
+struct Facts {
+    role: Role,
+    /// That it has worked at any URL.
+    anywhere: String,
+    /// That it has worked at its present URL. Other facts begin with this name.
+    here: String,
+}
+
 impl LoginMemory {
+    /// Another URL may belong to another product, so it does not inherit the usual responses.
+    fn facts(&self, metadata_url: &Url, role: Role, url: &Url) -> Facts {
+        let (anywhere, url) = (role_fact(metadata_url, role), place::shown(url));
+        let (has_url, first_url) = (
+            format!("{anywhere} has a URL"),
+            format!("{anywhere} was first at {url}"),
+        );
+
+        // Up to release 0.7.0, facts had no URL. They are about the first one that is seen, except for
+        // registration, which got another request.
+        let is_first = role != Role::Registration && (!self.has(&has_url) || self.has(&first_url));
+        let here = if is_first {
+            self.prove(has_url);
+            self.prove(first_url);
+            anywhere.clone()
+        } else {
+            format!("{anywhere} at {url}")
+        };
+        Facts {
+            role,
+            anywhere,
+            here,
+        }
+    }
+
     /// Records a response. Returns whether the endpoint has returned only 429 for [`MAX_LIMITED`].
     fn track_limit(&self, fact: &str, reason: Reason, now: Instant) -> bool {
         let mut limited = self.limited.lock();
@@ -63,38 +89,45 @@ impl LoginCheck {
         metadata_url: &Url,
         server: &ServerMetadata,
     ) -> Result<Remarks, LoginFailure> {
-        let (mut samples, mut unchecked, mut warning) = (Vec::new(), None, None);
+        let (mut seen, mut unchecked) = (Observations::default(), None);
         for (role, url) in [
             (Role::Authorization, &server.authorization_endpoint),
             (Role::Token, &server.token_endpoint),
             (Role::Registration, &server.registration_endpoint),
         ] {
-            let fact = fact(metadata_url, role);
             // A client ID metadata document is the other way for a new client to get an ID.
             let is_needed = role != Role::Registration || !server.takes_metadata_documents;
             let Some(url) = url else {
-                let was_offered =
-                    !self.accepts_changes && self.memory.has(&format!("{fact} proper"));
+                let proper = format!("{} proper", role_fact(metadata_url, role));
+                let was_offered = !self.accepts_changes && self.memory.has(&proper);
                 if is_needed && (role != Role::Registration || was_offered) {
                     return Err(not_offered(metadata_url, role, was_offered));
                 }
                 continue;
             };
-            let lax = format!("{fact} accepts anything");
-            let may_post = !self.memory.has(&lax);
-            let mut sample = Sample::take(net, role, url, may_post).await;
-            if sample.has_registered || !may_post {
-                self.memory.prove(lax);
-            }
+
+            let facts = self.memory.facts(metadata_url, role, url);
+            let (mut sample, evidence) = self.look(net, &facts, url).await;
+            seen.add_trial(role, url, evidence.trial());
+            let is_unusual = self.is_unusual(metadata_url, &facts, &sample);
+            self.keep(
+                role,
+                url,
+                evidence,
+                is_unusual || sample.grade == Grade::Missing,
+            );
+
+            let fact = facts.here;
             let LoginFailure { reason, detail, .. } = &sample.failure;
             if role == Role::Token && self.memory.track_limit(&fact, *reason, Instant::now()) {
-                warning = Some(format!("{detail} for over an hour, so logins may fail"));
+                seen.warning = Some(format!("{detail} for over an hour, so logins may fail"));
             }
-            if !self.is_unusual(metadata_url, role, &sample) {
+            if !is_unusual {
                 self.memory.failing.lock().remove(&fact);
-                samples.push(sample);
+                seen.samples.push(sample);
                 continue;
             }
+
             if sample.grade >= Grade::Unclear {
                 sample.failure.detail += ", which is not its usual response and shows no login";
             }
@@ -103,21 +136,51 @@ impl LoginCheck {
                     self.memory
                         .failing
                         .lock()
-                        .extend(self.memory.has(&fact).then_some(fact));
+                        .extend(self.memory.has(&facts.anywhere).then_some(fact));
                     return Err(sample.failure);
                 }
-                (true, false) => warning = Some(sample.failure.detail),
-                (false, _) if self.is_harmless_limit(role, &fact, &sample) => samples.push(sample),
+                (true, false) => seen.warning = Some(sample.failure.detail),
+                (false, _) if self.is_harmless_limit(role, &fact, &sample) => {
+                    seen.samples.push(sample)
+                }
                 (false, _) => unchecked = unchecked.or(Some(sample.failure)),
             }
         }
-        let mut remarks = judge_unproven(&samples)?;
-        remarks.warning = warning.or(remarks.warning);
-        if server.registration_endpoint.is_none() && !server.takes_metadata_documents {
-            let other = remarks.note.map(|it| format!("; {it}")).unwrap_or_default();
-            remarks.note = Some(format!("{NO_REGISTRATION}{other}"));
-        }
+
+        let remarks = seen.judge(server)?;
         unchecked.map_or(Ok(remarks), Err)
+    }
+
+    /// Returns the response by which an endpoint is judged, and its trial.
+    async fn look(&self, net: &mut Net, facts: &Facts, url: &Url) -> (Sample, Evidence) {
+        let role = facts.role;
+        // Without usual responses to compare, one request can do for both.
+        if role == Role::Authorization && !self.has_history {
+            let trial = Trial::run(net, role, url, None).await;
+            let sample = match trial.sample.clone() {
+                Some(sample) => sample,
+                None => Sample::of_get(net, role, url).await,
+            };
+            return (sample, Evidence::Kept(trial));
+        }
+
+        let get = Sample::of_get(net, role, url).await;
+        let lax = format!("{} accepts anything", facts.anywhere);
+        let is_lax = self.memory.has(&lax);
+        let evidence = if is_lax || get.grade <= Grade::Missing || get.status() == Some(429) {
+            Evidence::Missing
+        } else {
+            self.evidence(net, role, url, &get).await
+        };
+
+        let trial = evidence.trial();
+        if is_lax || trial.is_some_and(|trial| trial.has_registered) {
+            self.memory.prove(lax);
+        }
+        let posted = trial
+            .filter(|_| get.needs_post(role))
+            .and_then(|trial| trial.sample.clone());
+        (posted.unwrap_or_else(|| get.without_post(role)), evidence)
     }
 
     /// Endpoints for programs often limit invalid requests, which does not affect users.
@@ -129,20 +192,25 @@ impl LoginCheck {
     }
 
     /// Returns whether an endpoint is unreachable or has responded better before. Records a usual grade.
-    fn is_unusual(&self, metadata_url: &Url, role: Role, sample: &Sample) -> bool {
-        let (memory, fact) = (&self.memory, fact(metadata_url, role));
+    fn is_unusual(&self, metadata_url: &Url, facts: &Facts, sample: &Sample) -> bool {
+        let (memory, fact) = (&self.memory, &facts.here);
         let [proper, hinted] = ["proper", "hinted"].map(|it| format!("{fact} {it}"));
         let was = |fact: &str| !self.accepts_changes && memory.has(fact);
         match sample.grade {
             Grade::Unreachable => return true,
             Grade::Missing | Grade::Error => {
-                let status = sample.failure.http_status.unwrap_or(0);
+                let status = sample.status().unwrap_or(0);
                 let error = format!("{fact} {status}");
                 // Release 0.4.0 stored only the URL, and did so for any redirect or 405 too.
-                let is_comparable =
-                    role == Role::Authorization && !sample.is_redirected && status != 405;
-                let has_worked =
-                    memory.has(&fact) || is_comparable && memory.has(&place::shown(metadata_url));
+                let is_comparable = facts.role == Role::Authorization
+                    && *fact == facts.anywhere
+                    && !sample.is_redirected
+                    && status != 405;
+                // A new URL at which nothing is found is a mistake, and not another product's habit.
+                let is_absent = sample.grade == Grade::Missing || matches!(status, 404 | 410);
+                let has_worked = memory.has(fact)
+                    || is_absent && memory.has(&facts.anywhere)
+                    || is_comparable && memory.has(&place::shown(metadata_url));
                 // A passing page without a login, as during maintenance, does not replace a usual error.
                 let is_usual = !has_worked || memory.has(&error) && !was(&proper);
                 if is_usual && sample.grade == Grade::Error {
@@ -156,31 +224,17 @@ impl LoginCheck {
             Grade::Hinted => memory.prove(hinted),
             Grade::Proper => memory.prove(proper),
         }
-        memory.prove(fact);
+
+        memory.prove(fact.clone());
+        if facts.role == Role::Registration {
+            // Its removal and a mistyped URL are judged by these.
+            memory.prove(facts.anywhere.clone());
+            if sample.grade == Grade::Proper {
+                memory.prove(format!("{} proper", facts.anywhere));
+            }
+        }
         false
     }
-}
-
-/// Judges the endpoints that have never responded better. One that seems missing may only dislike the
-/// request, so a failure takes two.
-fn judge_unproven(samples: &[Sample]) -> Result<Remarks, LoginFailure> {
-    let errors = samples.iter().filter(|it| it.grade <= Grade::Error);
-    let details = Vec::from_iter(errors.map(|it| it.failure.detail.as_str())).join(", ");
-    let faults = samples
-        .iter()
-        .filter(|it| it.grade <= Grade::Error && it.failure.affects_users());
-    let missing = Vec::from_iter(faults.clone().filter(|it| it.grade == Grade::Missing));
-    if let [first, _, ..] = missing[..] {
-        return Err(LoginFailure {
-            detail: details,
-            ..first.failure.clone()
-        });
-    }
-    let is_suspect = !missing.is_empty() || faults.count() == samples.len();
-    Ok(Remarks {
-        note: (!details.is_empty()).then(|| format!("not confirmed: {details}")),
-        warning: is_suspect.then_some(details),
-    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Sends requests without a client's parameters to one OAuth endpoint, and grades the response.
+//! Grades the response of one OAuth endpoint to a request that no registered client has sent.
 
 use model::report::AuthStep;
 use serde_json::Value;
@@ -33,7 +33,7 @@ const OAUTH_ERRORS: [&str; 7] = [
 ];
 
 /// The purpose of an endpoint.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
     Authorization,
     Token,
@@ -67,70 +67,113 @@ pub(super) enum Grade {
     Proper,
 }
 
-/// One look at an endpoint.
+/// One graded response of an endpoint.
+#[derive(Clone)]
 pub(super) struct Sample {
     pub(super) grade: Grade,
     /// What to report if the response is judged to be a fault.
     pub(super) failure: LoginFailure,
-    /// Whether the server answered an invalid request with a client ID.
-    pub(super) has_registered: bool,
     pub(super) is_redirected: bool,
+    /// Whether the body is a JSON error.
+    has_error: bool,
 }
 
 impl Sample {
-    /// Sends a `GET`, and an invalid `POST` only if that is inconclusive. The TypeScript SDK counts
-    /// each `POST` against a small rate limit, which users behind the same proxy share.
-    pub(super) async fn take(net: &mut Net, role: Role, url: &Url, may_post: bool) -> Self {
-        let (mut last, mut answer) = follow(net, url, None).await;
-        let mut grade = match (&answer, role) {
+    /// Sends a `GET` without parameters, which changes nothing and rarely counts towards a rate limit.
+    pub(super) async fn of_get(net: &mut Net, role: Role, url: &Url) -> Self {
+        let (last, answer) = follow(net, url, None).await;
+        let grade = match (&answer, role) {
             (Err(_), _) if last == *url => Grade::Unreachable,
-            (Err(_), _) => Grade::Error,
-            (Ok(it), Role::Authorization) => grade_page(it, (last != *url).then_some(&last)),
-            (Ok(it), _) if matches!(it.status, 400 | 405) || !may_post && it.status < 500 => {
-                Grade::Proper
-            }
-            (Ok(_), _) => Grade::Error,
+            (Ok(page), Role::Authorization) => grade_page(page, (last != *url).then_some(&last)),
+            (Ok(answer), _) if matches!(answer.status, 400 | 405) => Grade::Proper,
+            _ => Grade::Error,
         };
-        let body = match role {
-            Role::Authorization => None,
-            Role::Token => Some(("application/x-www-form-urlencoded", "")),
-            // Some frameworks read an empty body as an empty object, which could register a client.
-            Role::Registration => Some(("application/json", "{")),
+        Self::new(grade, role, url, &last, &answer)
+    }
+
+    /// Grades the response from `last` to a `POST` to `url`, which followed this sample's `GET`.
+    pub(super) fn of_post(
+        &self,
+        role: Role,
+        url: &Url,
+        last: &Url,
+        answer: &Result<Answer, Fault>,
+    ) -> Self {
+        let grade = match answer {
+            Ok(answer) if has_registered(answer) => Grade::Proper,
+            Ok(answer) => grade_post(answer, self.has_error),
+            Err(_) => Grade::Unreachable,
         };
-        if grade == Grade::Error && body.is_some() && may_post {
-            let had_error = answer.is_ok_and(|it| !member(&it, "error").is_null());
-            (last, answer) = follow(net, url, body).await;
-            grade = answer
-                .as_ref()
-                .map_or(Grade::Unreachable, |it| grade_post(it, had_error));
-        }
-        let mut failure = LoginFailure::of_request(AuthStep::ServerMetadata, &last, &answer);
+        Self::new(grade, role, url, last, answer)
+    }
+
+    /// Returns a sample if an authorization endpoint has answered properly, without a redirect.
+    pub(super) fn of_proper_page(url: &Url, answer: &Result<Answer, Fault>) -> Option<Self> {
+        let page = answer
+            .as_ref()
+            .ok()
+            .filter(|page| page.location.is_none())?;
+        (grade_page(page, None) == Grade::Proper)
+            .then(|| Self::new(Grade::Proper, Role::Authorization, url, url, answer))
+    }
+
+    fn new(
+        grade: Grade,
+        role: Role,
+        url: &Url,
+        last: &Url,
+        answer: &Result<Answer, Fault>,
+    ) -> Self {
+        let mut failure = LoginFailure::of_request(AuthStep::ServerMetadata, last, answer);
         failure.detail = format!("{} ({} endpoint)", failure.detail, role.name());
-        let has_registered =
-            answer.is_ok_and(|it| it.status < 300 && member(&it, "client_id").is_string());
         Self {
-            grade: if has_registered { Grade::Proper } else { grade },
+            grade,
             failure,
-            has_registered,
-            is_redirected: last != *url,
+            is_redirected: last != url,
+            has_error: answer
+                .as_ref()
+                .is_ok_and(|answer| !member(answer, "error").is_null()),
         }
+    }
+
+    pub(super) const fn status(&self) -> Option<u16> {
+        self.failure.http_status
+    }
+
+    /// Returns whether only a `POST` can tell if the endpoint works.
+    pub(super) fn needs_post(&self, role: Role) -> bool {
+        role != Role::Authorization && self.grade == Grade::Error && self.status() != Some(429)
+    }
+
+    /// Accepts any rejection of the `GET`, for an endpoint that must get no `POST`.
+    pub(super) fn without_post(mut self, role: Role) -> Self {
+        if self.needs_post(role) && self.status().is_some_and(|status| status < 500) {
+            self.grade = Grade::Proper;
+        }
+        self
     }
 }
 
+/// Returns whether the server has answered an invalid request with a client ID.
+pub(super) fn has_registered(answer: &Answer) -> bool {
+    answer.status < 300 && member(answer, "client_id").is_string()
+}
+
 /// Returns the last URL and its response. `body` has the media type and the content of a `POST`.
-async fn follow(
+pub(super) async fn follow(
     net: &mut Net,
     url: &Url,
-    body: Option<(&'static str, &'static str)>,
+    body: Option<(&'static str, &str)>,
 ) -> (Url, Result<Answer, Fault>) {
-    let (mut url, mut redirects) = (url.clone(), 0);
+    let (mut url, mut redirects, step) = (url.clone(), 0, AuthStep::ServerMetadata);
     loop {
-        let mut request = match body {
-            Some((media, content)) => Outgoing::post(&url, media, content),
-            None => Outgoing::get(&url),
+        let answer = if let Some((media, content)) = body {
+            let request = Outgoing::post(&url, media, content.to_owned());
+            net.get_new(step, request.for_status()).await
+        } else {
+            net.get(step, Outgoing::get(&url).for_status()).await
         };
-        request.wants_body = false;
-        let answer = net.get(AuthStep::ServerMetadata, request).await;
+
         let followed = answer.as_ref().ok().filter(|it| {
             !redirects_with_error(it) && (body.is_none() || matches!(it.status, 307 | 308))
         });
@@ -185,7 +228,7 @@ fn redirects_with_error(answer: &Answer) -> bool {
         .any(|it| it.starts_with("error="))
 }
 
-fn is_oauth_error(answer: &Answer) -> bool {
+pub(super) fn is_oauth_error(answer: &Answer) -> bool {
     member(answer, "error")
         .as_str()
         .is_some_and(|it| OAUTH_ERRORS.contains(&it))

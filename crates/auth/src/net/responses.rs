@@ -4,7 +4,7 @@ use model::report::{AuthExchange, AuthStep};
 use tokio::time::Instant;
 use url::Url;
 
-use super::{Answer, Fault, Net};
+use super::{Answer, Fault, Net, RateLimit};
 use crate::place;
 
 /// The result of one request. It has no `Debug` output, because the body may contain a token.
@@ -12,6 +12,7 @@ pub(crate) struct Response {
     pub(crate) step: AuthStep,
     pub(crate) url: Url,
     pub(crate) answer: Result<Answer, Fault>,
+    pub(crate) limit: RateLimit,
 }
 
 impl Net {
@@ -20,12 +21,19 @@ impl Net {
         &self.responses
     }
 
+    /// Returns what the latest response said about a rate limit.
+    pub(crate) fn last_limit(&self) -> RateLimit {
+        let last = self.responses.last();
+        last.map(|response| response.limit).unwrap_or_default()
+    }
+
     pub(super) fn record(
         &mut self,
         step: AuthStep,
         url: Url,
         began: Instant,
         answer: &Result<Answer, Fault>,
+        limit: RateLimit,
     ) {
         let micros = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.exchanges.push(AuthExchange {
@@ -37,6 +45,11 @@ impl Net {
             total_us: micros,
         });
         let answer = answer.clone();
-        self.responses.push(Response { step, url, answer });
+        self.responses.push(Response {
+            step,
+            url,
+            answer,
+            limit,
+        });
     }
 }

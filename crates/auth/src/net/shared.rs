@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use url::Url;
 
 use super::advertised::is_private;
-use super::{Answer, Fault, Net, Outgoing};
+use super::{Answer, Fault, Net, Outgoing, RateLimit};
 
 /// How long a response can support a success. It delays a page by as much.
 const LIFETIME: Duration = Duration::from_secs(40);
@@ -28,6 +28,10 @@ const FRESH: Duration = Duration::from_secs(5);
 /// check while it is [`FRESH`]. No URL goes unchecked, so the cap delays a failure only by that time.
 const REQUEST_CAP: u32 = 60;
 const CAP_PERIOD: Duration = Duration::from_secs(60);
+/// The longest time for which a rate limit keeps a URL from being checked.
+const MAX_HOLD: Duration = Duration::from_mins(5);
+/// The same for an urgent check, while the quota is only scarce.
+const MAX_URGENT_HOLD: Duration = Duration::from_secs(15);
 /// Further URLs and larger bodies are not shared, which bounds the memory that targets can take.
 const MAX_URLS: usize = 4096;
 const MAX_BODY_BYTES: usize = 16 << 10;
@@ -36,7 +40,8 @@ const MAX_BODY_BYTES: usize = 16 << 10;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     url: Url,
-    is_post: bool,
+    /// The body of a `POST`.
+    posted: Option<Bytes>,
     wants_body: bool,
     settings: u64,
     is_target_origin: bool,
@@ -49,6 +54,19 @@ struct Kept {
     answer: Result<Answer, Fault>,
     /// The targets for which this is no longer new.
     users: BTreeSet<Url>,
+    limit: RateLimit,
+}
+
+impl Kept {
+    /// Returns whether the server's rate limit leaves no room to repeat the request.
+    fn is_held(&self, is_urgent: bool) -> bool {
+        let longest = if is_urgent && !self.limit.is_exceeded {
+            MAX_URGENT_HOLD
+        } else {
+            MAX_HOLD
+        };
+        self.at.elapsed() < self.limit.delay.unwrap_or_default().min(longest)
+    }
 }
 
 type Slot = Arc<tokio::sync::Mutex<Option<Kept>>>;
@@ -77,7 +95,10 @@ impl SharedResponses {
         if let Some(slot) = slots.get(&key) {
             return Arc::clone(slot);
         }
-        let is_valid = |it: &Option<Kept>| it.as_ref().is_some_and(|it| it.at.elapsed() < LIFETIME);
+        let is_valid = |slot: &Option<Kept>| {
+            slot.as_ref()
+                .is_some_and(|kept| kept.at.elapsed() < LIFETIME || kept.is_held(false))
+        };
         slots.retain(|_, it| {
             Arc::strong_count(it) > 1 || it.try_lock().is_ok_and(|it| is_valid(&it))
         });
@@ -97,6 +118,8 @@ pub(crate) struct Sharing {
     pub(crate) began: Instant,
     /// Whether responses of any age within [`LIFETIME`] may be used.
     pub(crate) accepts_old: bool,
+    /// Whether a verdict, a gate or a person is waiting for the check.
+    pub(crate) is_urgent: bool,
 }
 
 impl Net {
@@ -115,7 +138,7 @@ impl Net {
         );
         let slot = sharing.responses.slot(Key {
             url: outgoing.url.clone(),
-            is_post: outgoing.method == http::Method::POST,
+            posted: (outgoing.method == http::Method::POST).then(|| outgoing.body.clone()),
             wants_body,
             settings: sharing.settings,
             is_target_origin: self.is_target_origin(&outgoing.url),
@@ -124,7 +147,7 @@ impl Net {
         let (began, target) = (Instant::now(), self.home.target.as_url().clone());
         let Ok(mut slot) = timeout_at(self.deadline, slot.lock()).await else {
             let answer = Err(Fault::new(Reason::HttpTimeoutHeaders, "timed out"));
-            self.record(step, outgoing.url, began, &answer);
+            self.record(step, outgoing.url, began, &answer, RateLimit::default());
             return answer;
         };
         if let Some(kept) = &mut *slot {
@@ -133,10 +156,11 @@ impl Net {
             let is_capped =
                 step != AuthStep::ResourceMetadata && sharing.responses.is_capped(&origin);
             if kept.at >= sharing.began
+                || kept.is_held(sharing.is_urgent)
                 || sharing.accepts_old && age < LIFETIME
                 || age < FRESH && (kept.users.insert(target.clone()) || is_capped)
             {
-                self.record(step, outgoing.url, began, &kept.answer);
+                self.record(step, outgoing.url, began, &kept.answer, kept.limit);
                 return kept.answer.clone();
             }
         }
@@ -150,7 +174,24 @@ impl Net {
             at: Instant::now(),
             answer: answer.clone().map(compact),
             users: BTreeSet::from([target]),
+            limit: self.last_limit(),
         });
+        answer
+    }
+
+    /// Like [`Self::get`], without the old responses that may support a success.
+    pub(crate) async fn get_new(
+        &mut self,
+        step: AuthStep,
+        outgoing: Outgoing,
+    ) -> Result<Answer, Fault> {
+        let usual = self.sharing.clone();
+        if let Some(sharing) = &mut self.sharing {
+            sharing.accepts_old = false;
+        }
+
+        let answer = self.get(step, outgoing).await;
+        self.sharing = usual;
         answer
     }
 }

@@ -327,8 +327,12 @@ impl Prober {
         // No client sends the `initialize` by which a probe detects a modern server.
         let job =
             self.job_knowing(|revision| revision.era() == Era::Modern || is_old_revision(revision));
+        let extras = Extras {
+            clients: None,
+            ..self.extras.clone()
+        };
         let Surveyed { survey, .. } =
-            probe::internal::run(&self.dialer, job, &self.extras, cancel).await;
+            probe::internal::run(&self.dialer, job, &extras, cancel).await;
         self.remember_era(survey.era);
         self.compare(survey)
     }

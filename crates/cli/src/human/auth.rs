@@ -50,13 +50,15 @@ fn authorized(auth: &Auth) -> String {
 }
 
 fn requires_authentication(auth: &Auth) -> String {
-    if let Some(detail) = &auth.detail {
-        return format!("requires authentication; {detail}");
-    }
-    let issuer = auth.issuer.as_deref().unwrap_or_default();
+    let detail = auth.detail.as_ref().map(|detail| format!("; {detail}"));
+    let detail = detail.unwrap_or_default();
+    let Some(issuer) = &auth.issuer else {
+        return format!("requires authentication{detail}");
+    };
+
     let scopes = match auth.scopes.as_slice() {
         [] => String::new(),
         scopes => format!(", scopes: {}", scopes.join(" ")),
     };
-    format!("requires authentication, correctly advertised: tokens from {issuer}{scopes}")
+    format!("requires authentication, correctly advertised: tokens from {issuer}{scopes}{detail}")
 }

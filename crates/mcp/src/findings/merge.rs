@@ -28,7 +28,9 @@ impl Findings {
         self.largest_response = self.largest_response.max(handshake.largest_response);
         self.longest_ttfb = self.longest_ttfb.max(handshake.longest_ttfb);
         self.retry_after = self.retry_after.or(handshake.retry_after);
-        self.quota = self.quota.or(handshake.quota);
+        if self.quota.latest.is_none() && handshake.quota.has_limit {
+            self.quota = handshake.quota;
+        }
 
         for (id, added) in handshake.checks {
             let state = self.checks.entry(id).or_default();

@@ -8,8 +8,7 @@ use model::{CheckId, Era, Reason, Step};
 use super::Sequence;
 use crate::exchange::Command;
 
-/// How long the server gets to notice that the `GET` stream has closed. The Python SDK logs a stack
-/// trace if it handles `DELETE` first, as it can after a stall that outlasts this pause.
+/// How long the server gets to notice that the `GET` stream has closed, or to end it after `DELETE`.
 const CLOSE_PAUSE: Duration = Duration::from_millis(250);
 
 impl Sequence {
@@ -17,28 +16,53 @@ impl Sequence {
     pub(super) fn close(&mut self, now: Instant) {
         self.teardown.is_closing = true;
         let had_stream = self.listener.may_be_accepted() || self.plan.idle.is_some();
-        self.close_listener();
+        let deletes_first = self.deletes_first();
+        if !deletes_first {
+            self.close_listener();
+        }
         self.close_stream();
         self.note_fatal_delete();
 
-        if had_stream && self.sessions.has_open() {
-            let pause = CLOSE_PAUSE.min(self.plan.close_timeout / 4);
-            self.teardown.pause = Some(now..now + pause);
+        if had_stream && self.sessions.has_open() && !deletes_first {
+            self.pause(now);
         } else {
             self.close_next(now);
         }
     }
 
-    /// Notes a known bug of the Python SDK, which names its own version and issues hexadecimal UUIDs.
+    /// Returns whether to end the session while its `GET` stream is open.
+    ///
+    /// A rate limit may count an aborted stream as a failed request. The Python SDK logs a stack trace
+    /// in this order, so it gets it only if its limit counts nothing but failures.
+    fn deletes_first(&self) -> bool {
+        let quota = &self.findings.quota;
+        quota.has_limit
+            && self.sessions.has_open()
+            && self.listener.is_open()
+            && (quota.counts_only_failures() || !self.has_python_session())
+    }
+
+    /// Returns whether the session ID is a hexadecimal UUID, as the Python SDK issues.
+    fn has_python_session(&self) -> bool {
+        self.protocol.session.as_ref().is_some_and(|session| {
+            session.len() == 32 && session.as_bytes().iter().all(u8::is_ascii_hexdigit)
+        })
+    }
+
+    fn pause(&mut self, now: Instant) {
+        let pause = CLOSE_PAUSE.min(self.plan.close_timeout / 4);
+        self.teardown.pause = Some(now..now + pause);
+    }
+
+    /// Notes a known bug of the Python SDK, which names its own version.
     /// The session is closed anyway, because these versions never expire one.
     fn note_fatal_delete(&mut self) {
-        let (Some(server), Some(session)) = (&self.findings.server, &self.protocol.session) else {
+        let Some(server) = &self.findings.server else {
             return;
         };
         let is_affected = self.findings.revision.is_some_and(is_old_revision)
             && (server.version.starts_with("1.8.") || server.version.starts_with("1.9."))
-            && session.len() == 32
-            && session.as_bytes().iter().all(u8::is_ascii_hexdigit);
+            && self.has_python_session();
 
         if is_affected {
             let detail = "this looks like Python's mcp 1.8 or 1.9; with a recent anyio, any client's \
@@ -56,7 +80,7 @@ impl Sequence {
         }
     }
 
-    /// Ends the pause before `DELETE` if it is over. Returns `true` if it did.
+    /// Ends the pause before or after `DELETE` if it is over. Returns `true` if it did.
     pub(super) fn finish_pause(&mut self, now: Instant) -> bool {
         let Some(pause) = self.teardown.pause.take_if(|pause| pause.end <= now) else {
             return false;
@@ -65,6 +89,7 @@ impl Sequence {
         // Callers budget for the close timeout alone.
         self.plan.close_timeout -= pause.end.saturating_duration_since(pause.start);
 
+        self.close_listener();
         self.close_next(now);
         true
     }
@@ -76,6 +101,9 @@ impl Sequence {
             self.sessions.next_to_close()
         });
         let Some(session) = session else {
+            if self.listener.is_open() {
+                return self.pause(now);
+            }
             return self.finish_discarding();
         };
 

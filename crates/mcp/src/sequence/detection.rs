@@ -7,6 +7,7 @@
 use std::mem::{replace, take};
 use std::time::{Duration, Instant};
 
+use http::StatusCode;
 use model::internal::is_old_revision;
 use model::report::StepReport;
 use model::{CheckId, Class, Era, Failure, Phase, Reason, Step, Transport};
@@ -74,9 +75,19 @@ impl Sequence {
         if !matches!(self.detection, Detection::Running) || step != Some(Step::Initialize) {
             return Some(reply);
         }
-        if is_from_old_server(&reply) || self.asks_to_wait(&reply) {
+        if is_from_old_server(&reply) || self.limits_requests(&reply) {
             self.detection = Detection::Inactive;
             return Some(reply);
+        }
+
+        let running = self.running.as_mut()?;
+        if reply.head.status.is_redirection() && running.route.redirects() > 0 {
+            // No era ends a loop. The endpoint was not reached, which reports attribute to `discover`.
+            running.step = Step::Discover;
+            self.detection = Detection::Inactive;
+            let fault = self.rejection_fault(&reply, Step::Discover);
+            self.fail(fault, now);
+            return None;
         }
 
         let code = reply.rpc_error().and_then(|error| error.code);
@@ -98,8 +109,11 @@ impl Sequence {
         None
     }
 
-    fn asks_to_wait(&self, reply: &Reply) -> bool {
-        self.findings.retry_after.is_some() && !reply.head.status.is_server_error()
+    /// Returns `true` if the server asks to wait, or would count a second 401 against the address.
+    fn limits_requests(&self, reply: &Reply) -> bool {
+        let status = reply.head.status;
+        self.findings.retry_after.is_some() && !status.is_server_error()
+            || self.findings.quota.has_limit && status == StatusCode::UNAUTHORIZED
     }
 
     /// Returns `true` for a proxy's first error, after which the next request may reach an old server.

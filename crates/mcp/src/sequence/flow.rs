@@ -14,7 +14,6 @@ use super::{Detection, RunningStep, Sequence};
 use crate::exchange::{Command, Head};
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::plan::ToolCall;
-use crate::quota::Quota;
 use crate::reply::Reader;
 use crate::results::Announced;
 use crate::retry_after::retry_after;
@@ -326,7 +325,7 @@ impl Sequence {
         if !head.is_success() && retry_after.is_some() {
             self.findings.retry_after = retry_after;
         }
-        self.findings.quota = Quota::read(head, wall).or(self.findings.quota);
+        self.findings.quota.record(head, wall);
         self.record_session(head);
         self.store_cookies(head);
         self.check_buffering_header(head);

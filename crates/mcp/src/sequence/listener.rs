@@ -26,6 +26,12 @@ const HEAD_WAIT: Duration = Duration::from_millis(50);
 /// How long a server gets to notice that the listener was closed. It is short so that a response
 /// which is merely slow is rarely attributed to the listener.
 const UNBLOCK_WAIT: Duration = Duration::from_millis(500);
+/// A stream that ends within this time ends *at once*.
+pub(super) const AT_ONCE: Duration = Duration::from_secs(1);
+/// A server that asks clients to wait this long before they reconnect is polled on purpose.
+const POLLING_DELAY: Duration = Duration::from_secs(10);
+pub(super) const ENDS_AT_ONCE: &str = "the GET stream ends at once, so TypeScript SDK clients reconnect \
+                                       about every second; keep it open, or respond to GET with 405";
 
 /// The listener and what the probe has learned about it.
 #[derive(Debug, Default)]
@@ -33,8 +39,8 @@ pub(super) struct Listener {
     open: Option<OpenListener>,
     /// The clients that open this stream on this server.
     clients: &'static [Client],
-    /// Whether the server responded with an event stream.
-    was_accepted: bool,
+    /// When the server responded with an event stream.
+    accepted_at: Option<Instant>,
     /// Whether the previous request failed while the stream was open.
     is_suspect: bool,
     /// Whether requests can share a connection with the stream.
@@ -76,11 +82,15 @@ impl Listener {
     /// Returns `true` if the server has accepted the stream or may still do so. It may then reject a
     /// second one.
     pub(super) const fn may_be_accepted(&self) -> bool {
-        self.was_accepted || self.open.is_some()
+        self.was_accepted() || self.is_open()
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        self.open.is_some()
     }
 
     pub(super) const fn was_accepted(&self) -> bool {
-        self.was_accepted
+        self.accepted_at.is_some()
     }
 }
 
@@ -110,7 +120,10 @@ impl Sequence {
             (false, true) => &[Client::Python],
             (false, false) => &[],
         };
+        // Without a session, the stream can only be declined or aborted, and both count as failures.
+        let is_costly = !has_session && self.findings.quota.counts_only_failures();
         let is_wanted = is_streamable
+            && !is_costly
             && !self.listener.clients.is_empty()
             && !matches!(self.depth, Depth::Brief | Depth::Widgets);
         if is_wanted {
@@ -174,7 +187,7 @@ impl Sequence {
         }
         open.reader.handle_head(head);
         if open.reader.is_listening() {
-            self.listener.was_accepted = true;
+            self.listener.accepted_at = Some(now);
             self.listener.open = Some(open);
         } else {
             self.commands.push_back(Command::Release(open.exchange));
@@ -233,6 +246,25 @@ impl Sequence {
             }
         }
         true
+    }
+
+    /// Handles the end of the listener's response.
+    pub(super) fn handle_listener_end(&mut self, now: Instant) {
+        let open = self.listener.open.as_ref();
+        let is_polled = open.and_then(|open| open.reader.retry()) >= Some(POLLING_DELAY);
+        let is_at_once = self
+            .listener
+            .accepted_at
+            .is_some_and(|at| now < at + AT_ONCE);
+        if is_at_once && !is_polled && !self.teardown.is_closing {
+            self.findings
+                .violate(CheckId::SseIdle, Step::Initialized, ENDS_AT_ONCE);
+        }
+
+        if let Some(pause) = &mut self.teardown.pause {
+            pause.end = now.clamp(pause.start, pause.end);
+        }
+        self.close_listener();
     }
 
     /// Closes the listener, if it is open.

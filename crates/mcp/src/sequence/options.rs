@@ -2,8 +2,8 @@
 
 use model::MonitorOptions;
 
-use super::Sequence;
 use super::reads::Read;
+use crate::additions::Addition;
 
 /// What a sequence does in addition to its plan.
 #[derive(Debug, Clone, Default)]
@@ -12,6 +12,8 @@ pub struct PlanOptions {
     pub reads: Vec<Read>,
     /// Whether a result that is plainly an error fails the probe.
     pub fails_on_error_result: bool,
+    /// What real applications would add to the requests.
+    pub additions: Vec<&'static Addition>,
 }
 
 impl PlanOptions {
@@ -19,6 +21,7 @@ impl PlanOptions {
     pub const NONE: &Self = &Self {
         reads: Vec::new(),
         fails_on_error_result: false,
+        additions: Vec::new(),
     };
 
     /// Returns the options of a monitor's probes.
@@ -27,12 +30,7 @@ impl PlanOptions {
         Self {
             reads: Read::all(options),
             fails_on_error_result: options.fail_on_error_result,
+            additions: Vec::new(),
         }
-    }
-
-    /// Applies the options to a sequence that has just been created.
-    pub fn apply(&self, sequence: &mut Sequence) {
-        sequence.reads.clone_from(&self.reads);
-        sequence.fails_on_error_result = self.fails_on_error_result;
     }
 }

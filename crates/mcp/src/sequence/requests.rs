@@ -4,6 +4,7 @@ use model::{Era, Revision, Step, Transport};
 use serde_json::{Map, Value, json};
 
 use super::{Detection, Sequence, subscribe};
+use crate::additions::{self, Part};
 use crate::exchange::Request;
 use crate::reply::Expect;
 
@@ -67,11 +68,10 @@ impl Sequence {
                 mirrored = mirror.headers(&arguments);
             }
             params.insert("arguments".to_owned(), arguments.into());
-            if call.progress {
-                // Use the id that this request is about to get.
-                let token = json!({ "progressToken": self.next_id });
-                params.insert("_meta".to_owned(), token);
-            }
+        }
+        let meta = self.added_meta(step);
+        if !meta.is_empty() {
+            params.insert("_meta".to_owned(), meta.into());
         }
         if step == Step::Subscribe {
             if self.protocol.era == Era::Legacy {
@@ -106,6 +106,29 @@ impl Sequence {
         let mut request = self.protocol.message(step, Some(id), params);
         request.headers.extend(mirrored);
         (request, Some(id), expect)
+    }
+
+    /// Returns what the monitor or a real application adds to the `_meta` of the next request.
+    fn added_meta(&self, step: Step) -> Map<String, Value> {
+        let added = |part| additions::members(&self.protocol.additions, part);
+        if step == Step::ToolsList && self.protocol.era == Era::Legacy {
+            return added(Part::ListMeta);
+        } else if step != Step::ToolsCall {
+            return Map::new();
+        }
+
+        let mut meta = added(Part::CallMeta);
+        if self.wants_progress() {
+            // Use the id that this request is about to get.
+            meta.insert("progressToken".to_owned(), self.next_id.into());
+        }
+        meta
+    }
+
+    /// Returns whether the current call requests progress notifications.
+    pub(super) fn wants_progress(&self) -> bool {
+        let call = self.plan.calls.get(self.next_call);
+        call.is_some_and(|call| call.progress) || self.protocol.adds(Part::CallProgress)
     }
 
     /// Returns the revision to offer in `initialize`. Clients offer the newest one on both

@@ -9,6 +9,7 @@ use model::{Era, EraPolicy, Revision, Step, Transport};
 use serde_json::Map;
 
 use super::depth::Depth;
+use super::options::PlanOptions;
 use super::{Detection, Sequence, affinity, flow, listener, teardown, widgets};
 use crate::exchange::Request;
 use crate::findings::Findings;
@@ -16,10 +17,16 @@ use crate::plan::Plan;
 use crate::request::ProtocolState;
 use crate::results::{Announced, Items, Tools};
 
-/// Starts a probe like [`Sequence::with_first_id`], with the given depth.
+/// Starts a probe like [`Sequence::with_first_id`], with the given depth and options.
 #[must_use]
-pub fn with_depth(plan: Plan, depth: Depth, first_id: u32, now: Instant) -> Sequence {
-    Sequence::with_depth(plan, depth, first_id, now)
+pub fn with_depth(
+    plan: Plan,
+    depth: Depth,
+    options: &PlanOptions,
+    first_id: u32,
+    now: Instant,
+) -> Sequence {
+    Sequence::with_depth(plan, depth, options, first_id, now)
 }
 
 /// Returns a request that shows whether the server requires authentication, and opens no session.
@@ -57,24 +64,18 @@ impl Sequence {
     /// [`Self::FIRST_IDS`].
     #[must_use]
     pub fn with_first_id(plan: Plan, first_id: u32, now: Instant) -> Self {
-        Self::with_depth(plan, Depth::Standard, first_id, now)
+        Self::with_depth(plan, Depth::Standard, PlanOptions::NONE, first_id, now)
     }
 
-    fn with_depth(mut plan: Plan, depth: Depth, first_id: u32, now: Instant) -> Self {
-        // A server can have the modern era beside an old revision, and this user says that it does.
-        let expected = plan.expect.protocol_version.map(Revision::era);
-        let expects_modern = plan.expect.era.or(expected) == Some(Era::Modern);
-        plan.known
-            .take_if(|record| expects_modern && is_old_revision(record.revision));
-
-        let known = plan.known;
-        let era = match (plan.era, known) {
-            (EraPolicy::Modern, _) => Era::Modern,
-            (EraPolicy::Auto, None) if expects_modern => Era::Modern,
-            (EraPolicy::Legacy, _) | (EraPolicy::Auto, None) => Era::Legacy,
-            (EraPolicy::Auto, Some(record)) => record.revision.era(),
-        };
-        let record = known.filter(|record| record.revision.era() == era);
+    fn with_depth(
+        mut plan: Plan,
+        depth: Depth,
+        options: &PlanOptions,
+        first_id: u32,
+        now: Instant,
+    ) -> Self {
+        let era = first_era(&mut plan);
+        let record = plan.known.filter(|record| record.revision.era() == era);
         let transport = record.map_or(Transport::StreamableHttp, |record| record.transport);
         let called = plan.calls.iter().map(|call| call.name.clone());
         let tools = Tools::new(called, plan.calls_read_only);
@@ -89,6 +90,7 @@ impl Sequence {
                 client: plan.client.clone(),
                 declares_elicitation: plan.calls.iter().any(|call| !call.answers.is_empty()),
                 declares_widgets: depth == Depth::Widgets,
+                additions: options.additions.clone(),
             },
             deadline: flow::after(now, plan.total_timeout),
             plan,
@@ -116,9 +118,9 @@ impl Sequence {
             captured: BTreeMap::new(),
             trials: VecDeque::new(),
             skips_trials: false,
-            reads: Vec::new(),
+            reads: options.reads.clone(),
             reads_done: 0,
-            fails_on_error_result: false,
+            fails_on_error_result: options.fails_on_error_result,
             widgets: widgets::Widgets::default(),
             server_requests: 0,
             side_exchanges: BTreeMap::new(),
@@ -131,6 +133,22 @@ impl Sequence {
         }
         sequence.start(first_step(era, transport), now);
         sequence
+    }
+}
+
+/// Returns the era of the first request, and forgets a remembered era that the user contradicts.
+fn first_era(plan: &mut Plan) -> Era {
+    // A server can have the modern era beside an old revision, and this user says that it does.
+    let expected = plan.expect.protocol_version.map(Revision::era);
+    let expects_modern = plan.expect.era.or(expected) == Some(Era::Modern);
+    plan.known
+        .take_if(|record| expects_modern && is_old_revision(record.revision));
+
+    match (plan.era, plan.known) {
+        (EraPolicy::Modern, _) => Era::Modern,
+        (EraPolicy::Auto, None) if expects_modern => Era::Modern,
+        (EraPolicy::Legacy, _) | (EraPolicy::Auto, None) => Era::Legacy,
+        (EraPolicy::Auto, Some(record)) => record.revision.era(),
     }
 }
 

@@ -7,6 +7,7 @@ use model::{CheckId, Era, Reason, Step};
 use serde_json::{Map, Value, json};
 
 use super::Sequence;
+use super::listener::{AT_ONCE, ENDS_AT_ONCE};
 use super::running::ProgressArrivals;
 use crate::plan::Plan;
 use crate::reply::{Fault, Notification};
@@ -36,8 +37,7 @@ impl Sequence {
         notification: &Notification,
         now: Instant,
     ) -> bool {
-        let wants_progress = self.plan.calls.get(self.next_call);
-        let wants_progress = wants_progress.is_some_and(|call| call.progress);
+        let wants_progress = self.wants_progress();
         let Some(running) = self.running.as_mut() else {
             return false;
         };
@@ -160,11 +160,15 @@ impl Sequence {
         if let Some(since) = since {
             let open = now.saturating_duration_since(since);
             self.deadline += open;
-            let detail = format!(
-                "the idle stream was closed after {:.1} s; raise the idle timeout of any proxy or \
-                 load balancer in front of the server (nginx: proxy_read_timeout)",
-                open.as_secs_f64()
-            );
+            let detail = if is_legacy && open < AT_ONCE {
+                ENDS_AT_ONCE.to_owned()
+            } else {
+                format!(
+                    "the idle stream was closed after {:.1} s; raise the idle timeout of any proxy or \
+                     load balancer in front of the server (nginx: proxy_read_timeout)",
+                    open.as_secs_f64()
+                )
+            };
             self.findings
                 .violate(CheckId::SseIdle, Step::Subscribe, &detail);
             self.succeed(Some(detail), now);

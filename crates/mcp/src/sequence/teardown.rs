@@ -84,7 +84,7 @@ impl Sessions {
 pub(super) struct Teardown {
     pub(super) is_cleaning_up: bool,
     pub(super) is_closing: bool,
-    /// The current wait between closing the `GET` stream and closing the session.
+    /// The current wait for the server to notice that the `GET` stream or the session has ended.
     pub(super) pause: Option<Range<Instant>>,
     /// The deadline for cleanup calls, set when the probe fails.
     cleanup_deadline: Option<Instant>,

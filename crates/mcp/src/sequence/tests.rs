@@ -79,6 +79,8 @@ struct Run {
     findings: Findings,
     outcome: Outcome,
     requests: Vec<Request>,
+    /// The number of requests that had been sent when the probe closed the open stream.
+    sent_before_abort: Option<usize>,
 }
 
 impl Run {
@@ -184,7 +186,7 @@ fn run(plan: Plan, mut server: impl FnMut(&Request) -> Action) -> Run {
     let mut sequence = Sequence::new(plan, now);
     let mut requests = Vec::new();
     let mut stream = None;
-    let mut blocked = None;
+    let (mut blocked, mut sent_before_abort) = (None, None);
     for _ in 0..2000 {
         now += Duration::from_millis(1);
         match sequence.poll_command() {
@@ -201,6 +203,7 @@ fn run(plan: Plan, mut server: impl FnMut(&Request) -> Action) -> Run {
                 requests.push(request);
             }
             Some(Command::Abort(exchange)) if stream == Some(exchange) => {
+                sent_before_abort = Some(requests.len());
                 if let Some((exchange, action)) = blocked.take() {
                     play(&mut sequence, exchange, None, action, &mut now);
                 }
@@ -213,6 +216,7 @@ fn run(plan: Plan, mut server: impl FnMut(&Request) -> Action) -> Run {
                         findings,
                         outcome,
                         requests,
+                        sent_before_abort,
                     };
                 }
                 Some(deadline) => {

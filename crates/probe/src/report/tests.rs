@@ -1,30 +1,5 @@
 use super::*;
 
-const DAY: i64 = 86_400;
-
-fn valid_for(days: i64, end: i64) -> Certificate {
-    Certificate {
-        subject: String::new(),
-        issuer: String::new(),
-        names: Vec::new(),
-        not_before: end - days * DAY,
-        not_after: end,
-        sha256: String::new(),
-    }
-}
-
-/// A fixed margin would flag a short-lived certificate for its entire life.
-#[test]
-fn margin_is_at_most_a_third_of_the_certificate_lifetime() {
-    let end = 1_800_000_000;
-    for (lifetime, days) in [(90, 14), (45, 14), (42, 14), (6, 2), (3, 1)] {
-        let ca = valid_for(3650, end + 1000 * DAY);
-        let chain = [valid_for(lifetime, end), ca];
-        assert_eq!(margin(&chain, end), days * DAY, "{lifetime} d");
-    }
-    assert_eq!(margin(&[], end), CERTIFICATE_MARGIN);
-}
-
 #[test]
 fn a_url_does_not_change_the_servers_name_in_a_degraded_report() {
     let url = "http://127.0.0.1:9/github-mcp-server-v2/mcp"

@@ -25,7 +25,7 @@ pub(crate) struct EraCheck {
 }
 
 /// Returns a hash of the version and the revision that the server reports.
-pub(super) fn version_of(report: &Report) -> u64 {
+pub(crate) fn version_of(report: &Report) -> u64 {
     let mut hasher = DefaultHasher::new();
     report
         .server

@@ -10,6 +10,7 @@ use contract::{Lock, LockError, Seen, Surface};
 use mcp::Listing;
 use model::contract::{BaselineReport, ContractReport, Drift};
 use model::internal::ToolReview;
+use model::internal::login::is_only_login;
 use model::report::CheckReport;
 use model::{CheckId, Failure, MonitorOptions, Outcome, Phase, Reason, Report, Severity, Step};
 
@@ -95,21 +96,7 @@ impl Baseline {
         let surface = match seen {
             Ok(surface) => surface,
             Err(problem) => {
-                // A failed probe already explains why it has no tool list.
-                let is_requested = self.expected.is_some()
-                    || self.write.is_some()
-                    || self.options.has_tool_requirements();
-                if is_requested && matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. })
-                {
-                    let detail = format!("the tools cannot be compared: {problem}");
-                    record_violation(
-                        report,
-                        CheckId::ContractBaseline,
-                        Severity::Fail,
-                        Reason::CheckViolated,
-                        &detail,
-                    );
-                }
+                self.explain_missing_list(report, &problem);
                 self.seen = Some(Err(problem));
                 return;
             }
@@ -146,6 +133,36 @@ impl Baseline {
         }));
     }
 
+    /// Says which option could not be applied. A failed probe already explains why it has no tool list.
+    fn explain_missing_list(&self, report: &mut Report, problem: &str) {
+        if report.outcome.reason().is_some() {
+            return;
+        }
+        let reason = Reason::CheckViolated;
+
+        if self.expected.is_some() || self.write.is_some() {
+            let detail = format!("the tools cannot be compared: {problem}");
+            record_violation(
+                report,
+                CheckId::ContractBaseline,
+                Severity::Fail,
+                reason,
+                &detail,
+            );
+        } else if self.options.has_tool_requirements() {
+            let (severity, problem) = if is_only_login(report) {
+                (Severity::Note, "listing them needs a credential")
+            } else {
+                (Severity::Fail, problem)
+            };
+            violate_requirement(
+                report,
+                severity,
+                &format!("the tools were not judged: {problem}"),
+            );
+        }
+    }
+
     /// Reviews a list, and degrades the report if it violates a requirement. Returns its tokens.
     fn review(&mut self, report: &mut Report, surface: &Surface) -> u32 {
         let entry = self.reviews.entry(surface.fingerprint().to_owned());
@@ -158,16 +175,7 @@ impl Baseline {
             .any(|it| it.id == id && !it.passed && it.severity != Severity::Note);
         if let Some(finding) = found.violation().filter(|_| !is_violated) {
             let detail = format!("the tools break the required rule {}", finding.rule);
-            record_violation(
-                report,
-                id,
-                Severity::Degrade,
-                Reason::CheckViolated,
-                &detail,
-            );
-            for check in report.checks.iter_mut().filter(|it| it.id == id) {
-                "--require-client, --max-tool-tokens".clone_into(&mut check.source);
-            }
+            violate_requirement(report, Severity::Degrade, &detail);
         }
         found.tokens
     }
@@ -300,6 +308,14 @@ pub(crate) fn replace(path: &Path, text: &str) -> std::io::Result<()> {
 
 fn shown(path: &Path) -> String {
     model::text::line(&path.to_string_lossy(), 200)
+}
+
+fn violate_requirement(report: &mut Report, severity: Severity, detail: &str) {
+    let id = CheckId::ListExpected;
+    record_violation(report, id, severity, Reason::CheckViolated, detail);
+    for check in report.checks.iter_mut().filter(|check| check.id == id) {
+        "--require-client, --max-tool-tokens".clone_into(&mut check.source);
+    }
 }
 
 /// Records a check in the report. It is a violation if `detail` is set.

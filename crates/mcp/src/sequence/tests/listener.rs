@@ -100,7 +100,7 @@ fn failures_of_the_stream_itself_are_harmless_and_cause_little_delay() {
         || Action::Head(401, &[]),
         || Action::Head(429, &[("retry-after", "60")]),
         || Action::Text(200, "text/html", "<html>"),
-        || Action::Stream("data: nonsense\n\n".to_owned()),
+        || Action::Stream("retry: 30000\ndata: nonsense\n\n".to_owned()),
         || Action::Cut(""),
         || Action::Reset,
         || Action::Hang,
@@ -139,4 +139,62 @@ fn response_on_the_stream_breaks_python() {
         _ => server(request, true),
     });
     run.assert_degraded(CheckId::HttpContentType, &[Client::Python]);
+}
+
+/// Probes a server whose responses state these numbers of remaining requests.
+fn run_with_quota(session: Option<&'static str>, remaining: &[u32]) -> Run {
+    let mut remaining = remaining.iter();
+    let plan = Plan {
+        era: EraPolicy::Legacy,
+        ..plan()
+    };
+
+    run(plan, |request| {
+        let (status, body) = match (name_of(request).as_str(), server(request, false)) {
+            (_, Action::Json(status, body)) => (status, body.to_string()),
+            ("notifications/initialized", _) => (202, String::new()),
+            (_, action) => return action,
+        };
+        let quota = remaining
+            .next()
+            .map(|left| format!("limit=20, remaining={left}, reset=900"));
+        let mut headers = vec![("content-type", "application/json".to_owned())];
+        headers.extend(session.map(|session| ("mcp-session-id", session.to_owned())));
+        headers.extend(quota.map(|quota| ("ratelimit", quota)));
+        Action::Raw(status, headers, body.into_bytes(), true)
+    })
+}
+
+#[test]
+fn the_stream_outlasts_the_session_if_a_rate_limit_may_count_its_abortion() {
+    const PYTHON: &str = "0123456789abcdef0123456789abcdef";
+    let (failures, everything) = (&[19, 19, 18][..], &[19, 18, 16][..]);
+
+    for (session, remaining, deletes_first) in [
+        ("s-1", &[][..], false),
+        ("s-1", failures, true),
+        ("s-1", everything, true),
+        (PYTHON, failures, true),
+        (PYTHON, everything, false),
+    ] {
+        let run = run_with_quota(Some(session), remaining);
+        assert_eq!(
+            (run.outcome.clone(), run.sent().pop().unwrap()),
+            (Outcome::Ok, "DELETE".to_owned())
+        );
+        let expected = run.requests.len() - usize::from(!deletes_first);
+        assert_eq!(
+            run.sent_before_abort,
+            Some(expected),
+            "{session} {remaining:?}"
+        );
+    }
+}
+
+#[test]
+fn a_stream_that_only_an_abortion_can_end_is_not_opened_if_that_counts() {
+    for (remaining, is_opened) in [([19, 19], false), ([19, 18], true)] {
+        let sent = run_with_quota(None, &remaining).sent();
+        assert_eq!(sent.contains(&"GET".to_owned()), is_opened, "{remaining:?}");
+    }
 }

@@ -1,0 +1,56 @@
+//! Adds a finding to a report that is already complete.
+
+use mcp::internal::Quota;
+use model::report::CheckReport;
+use model::{CheckId, Outcome, Report, Severity};
+
+/// Records a violation that cannot fail the probe, unless the check already has one that is as severe.
+pub(crate) fn add(report: &mut Report, id: CheckId, degrades: bool, detail: String) {
+    let severity = if degrades {
+        Severity::Degrade
+    } else {
+        Severity::Note
+    };
+    // `Fail` sorts before `Note`.
+    let outranks =
+        |check: &CheckReport| check.id == id && !check.passed && check.severity <= severity;
+    if report.checks.iter().any(outranks) {
+        return;
+    }
+
+    report.checks.retain(|check| check.id != id);
+    report.checks.push(CheckReport {
+        id,
+        passed: false,
+        severity,
+        source: id.rule().source.to_owned(),
+        detail: Some(detail),
+    });
+    report.checks.sort_by_key(|check| check.id);
+
+    match &mut report.outcome {
+        Outcome::Ok if degrades => report.outcome = Outcome::Degraded { checks: vec![id] },
+        Outcome::Degraded { checks } if degrades => {
+            checks.push(id);
+            checks.sort_unstable();
+        }
+        Outcome::Ok
+        | Outcome::Degraded { .. }
+        | Outcome::Failed(_)
+        | Outcome::Inconclusive { .. } => {}
+    }
+    report.summary = crate::summary(report);
+}
+
+/// Adds a note about a rate limit.
+pub(crate) fn note_limit(report: &mut Report, detail: String) {
+    add(report, CheckId::HttpStatus, false, detail);
+}
+
+/// Notes that probes are using up the target's rate limit.
+pub(crate) fn note_quota(report: &mut Report, quota: Quota) {
+    let detail = format!(
+        "probes count towards the server's rate limit, and {quota}; exempt the monitor or probe less often"
+    );
+    note_limit(report, detail);
+}
