@@ -29,6 +29,7 @@ mod monitors;
 mod notifications;
 mod openapi;
 mod push;
+mod real_clients;
 mod real_login;
 mod regions;
 mod resources;

@@ -19,6 +19,7 @@ mod network;
 mod phases;
 mod pipeline;
 mod proxy;
+mod real_clients;
 mod real_servers;
 mod rebinding;
 mod sequence;

@@ -109,6 +109,17 @@ async fn check(server: &RealServer, expected: Expected) -> Report {
     );
     let found = crate::tool_review::probe(&report.url.to_string(), &["-H", &token]).await;
     assert_eq!(found["tool_review"]["findings"], json!([]), "{found:#}");
+
+    let call = format!("{}={}", expected.tool, expected.arguments);
+    let flags = [
+        "-H",
+        &token,
+        "--call",
+        &call,
+        "--require-client=claude,gemini,openai,vscode",
+    ];
+    let required = crate::tool_review::probe(&report.url.to_string(), &flags).await;
+    assert_eq!(required["outcome"]["kind"], "ok", "{required:#}");
     report
 }
 

@@ -2,6 +2,7 @@
 //!
 //! To test another release, set `PARALLAX_BIN`, `PARALLAX_AGENT_BIN` and `PARALLAX_COORDINATOR_BIN`.
 
+mod counting;
 mod monitored;
 mod server;
 

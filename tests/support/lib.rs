@@ -22,6 +22,7 @@ pub mod mesh;
 pub mod openapi;
 #[cfg(feature = "rocksdb")]
 pub mod oracle;
+pub mod picky;
 pub mod process;
 #[cfg(feature = "rocksdb")]
 pub mod processes;

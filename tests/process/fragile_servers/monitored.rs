@@ -14,14 +14,14 @@ use super::server::Packages;
 const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
 
-struct Mesh {
+pub(super) struct Mesh {
     _agents: Vec<Daemon>,
     _canaries: Canaries,
-    rig: Rig,
+    pub(super) rig: Rig,
 }
 
 impl Mesh {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let rig = Rig::start(&[]).await;
         let canaries = Canaries::start(&rig).await;
 
@@ -38,7 +38,7 @@ impl Mesh {
     }
 
     /// Adds a monitor, and waits until every agent has probed it successfully.
-    async fn monitor(&self, name: &str, spec: Value) {
+    pub(super) async fn monitor(&self, name: &str, spec: Value) {
         self.rig.put_at(&format!("monitors/{name}"), spec).await;
 
         let route = format!("monitors/{name}/status");

@@ -53,6 +53,15 @@ impl Packages {
         self.start(command, args).await
     }
 
+    /// Returns the command for a script that uses the packages which count failed requests.
+    pub(super) fn counting(&self, script: PathBuf) -> Command {
+        let mut command = real::node(&self.0);
+        command
+            .arg(script)
+            .env("NODE_PATH", self.path("counting/node_modules"));
+        command
+    }
+
     /// Starts a server on a free port, which is passed in `PORT` and replaces `{port}` in `args`.
     pub(super) async fn start(&self, mut command: Command, args: &str) -> Server {
         let address = testbed::free_address();
@@ -88,10 +97,23 @@ pub(super) struct Server {
 impl Server {
     /// Runs `parallax probe` with its defaults, and returns the report.
     pub(super) async fn probe(&self) -> Value {
-        let run = Cli::local()
-            .run_args(["probe", &self.url, "--output", "json"])
-            .await;
-        serde_json::from_str(&run.stdout).unwrap()
+        self.probe_with(&[]).await
+    }
+
+    pub(super) async fn probe_with(&self, flags: &[&str]) -> Value {
+        let args = [&["probe", &self.url, "--output", "json"], flags].concat();
+        serde_json::from_str(&Cli::local().run_args(args).await.stdout).unwrap()
+    }
+
+    /// Registers version 1.x of the TypeScript client, and returns its report of the login page.
+    pub(super) async fn begin_login(&self) -> Value {
+        let mut command = tokio::process::Command::from(real::node(&self.clients));
+        command.args([
+            real::fixture("login/client.mjs"),
+            self.clients.join("client-typescript"),
+        ]);
+        let output = command.arg(&self.url).output().await.unwrap();
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["v1"].take()
     }
 
     /// Lists the tools with version 1.x of the TypeScript client.
