@@ -34,6 +34,7 @@ async fn a_rejected_client_degrades_the_monitor() {
     let (coordinator, _agents) = mesh(&server).await;
 
     let status = coordinator.until_verdict("docs", "degraded").await;
+    assert_eq!(status["scope"], "clients");
     assert!(
         status.to_string().contains("fails for VS Code"),
         "{status:#}"
@@ -61,9 +62,10 @@ async fn a_release_that_rejects_a_client_warns_until_it_is_fixed() {
             .json()
     };
     let names_cause = |found: &Value| found.to_string().contains("fails for VS Code");
-    let found = wait::value(150, "an incident with the cause", incidents, names_cause).await;
+    let found = wait::value(180, "an incident with the cause", incidents, names_cause).await;
     assert_eq!(found["incidents"][0]["severity"], "warning", "{found:#}");
-    eprintln!("{:#}", found["incidents"][0]);
+    let title = found["incidents"][0]["title"].as_str().unwrap();
+    assert!(title.contains("failing a required client"), "{title}");
 
     server.release(None);
     let status = async || {

@@ -65,6 +65,7 @@ codes! { Cause {
     Harm(Harm::Unprotected) = "unprotected",
     Harm(Harm::NewLogins) = "new_logins",
     Harm(Harm::OneEra) = "one_era",
+    Harm(Harm::RequiredClients) = "required_clients",
     Lockout(Lockout::IssuerDown) = "issuer_down",
     Lockout(Lockout::NewTokenRejected) = "new_token_rejected",
     Lockout(Lockout::NewDemand) = "new_demand",

@@ -56,6 +56,7 @@ impl Assessment {
             Cause::Checks => "is failing checks that affect clients".into(),
             Cause::Harm(Harm::Unprotected) => "is no longer protected".into(),
             Cause::Harm(Harm::NewLogins) => "is failing logins of new users".into(),
+            Cause::Harm(Harm::RequiredClients) => "is failing a required client".into(),
             Cause::Harm(Harm::OneEra) => match self.working_era {
                 Some(Era::Modern) => "is failing legacy clients, such as the TypeScript SDK".into(),
                 Some(Era::Legacy) => "is failing modern clients, such as the Python SDK".into(),

@@ -90,12 +90,18 @@ labelled! {
         Unprotected = "protection",
         NewLogins = "login",
         OneEra = "era",
+        RequiredClients = "clients",
     }
 }
 
 impl Harm {
     /// A verdict names the first of these that applies.
-    pub(crate) const ALL: [Self; 3] = [Self::Unprotected, Self::NewLogins, Self::OneEra];
+    pub(crate) const ALL: [Self; 4] = [
+        Self::Unprotected,
+        Self::NewLogins,
+        Self::OneEra,
+        Self::RequiredClients,
+    ];
 
     /// Reads the scope of a verdict whose reason is `checks`.
     #[must_use]
@@ -108,6 +114,8 @@ impl Harm {
             Self::Unprotected => &[CheckId::AuthUniform],
             Self::NewLogins => &[CheckId::AuthPrm, CheckId::AuthAs],
             Self::OneEra => &[CheckId::EraAnswered],
+            // Any other error response fails the probe.
+            Self::RequiredClients => &[CheckId::RpcNoError],
         }
     }
 

@@ -48,6 +48,9 @@ impl Harms {
             Harm::OneEra => {
                 "Probes count as failed because the server fails the clients of one protocol era."
             }
+            Harm::RequiredClients => {
+                "Probes count as failed because the server rejects the requests of a required client."
+            }
         })
     }
 }
