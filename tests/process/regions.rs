@@ -201,7 +201,8 @@ async fn approve_rollout(mesh: &Mesh) {
         why.contains("still runs 1.0.0 in ap. eu, sa and us have run 2.0.0 since"),
         "{why}"
     );
-    assert!(!rig.parallax("status shop").await.contains("removed"));
+    let shown = rig.parallax("status shop").await;
+    assert!(!shown.contains("removed"), "{shown}");
 
     // A breaking change would have opened its incident before the next round of probes.
     let approved_at = status["as_of"].as_str();

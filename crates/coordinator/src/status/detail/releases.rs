@@ -23,13 +23,16 @@ fn regions<'a>(agents: impl Iterator<Item = &'a (&'a str, &'a Sighting)>) -> BTr
 impl MonitorDetail {
     /// Returns the regions that a release has missed, by their versions or else by their tool lists.
     pub(crate) fn rollout(&self) -> Option<Rollout> {
-        let by_list = self.tool_list_rollout();
         let Some(mut by_version) = self.version_rollout.clone() else {
-            return by_list;
+            return self.tool_list_rollout();
         };
-        by_version.earlier_lists = by_list
-            .map(|by_list| by_list.earlier_lists)
-            .unwrap_or_default();
+
+        // The versions have confirmed the rollout, so its lists need not wait for another probe.
+        let groups = self.contract.iter().flat_map(contract::Standing::groups);
+        let behind = groups.filter(|group| self.behind_since(group).is_some());
+        by_version.earlier_lists = behind
+            .filter_map(|group| group.fingerprint.map(str::to_owned))
+            .collect();
         Some(by_version)
     }
 
