@@ -4,7 +4,8 @@ rule_files: [verdicts.rules.yml, budgets.rules.yml, mesh.rules.yml]
 evaluation_interval: 1m
 
 tests:
-  # These alerts fire as soon as the verdict changes, and resolve a minute after it ends.
+  # These alerts fire as soon as the verdict changes, or 30 s later for a regional one. They resolve
+  # a minute after it ends.
   - name: verdicts
     interval: 1m
     input_series:
@@ -23,12 +24,41 @@ tests:
         eval_time: 2m
         exp_samples:
           - { labels: '{alertname="ParallaxOutage",severity="critical",monitor="docs",label_team="web"}', value: 1 }
-          - { labels: '{alertname="ParallaxRegional",severity="warning",monitor="tickets"}', value: 1 }
           - { labels: '{alertname="ParallaxAuthWalled",severity="warning",monitor="walled"}', value: 1 }
       - expr: count by (place) (ALERTS{alertname="ParallaxRegional"})
         eval_time: 5m
         exp_samples: [{ labels: '{place="provider:aws"}', value: 1 }]
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 10m, exp_samples: [] }
+
+  # A provider's cut first shows in one region, and later reaches an agent of another provider.
+  # A second fault begins after ten minutes.
+  - name: one regional fault is one alert
+    interval: 15s
+    input_series:
+      - { series: 'parallax_coordinator_store_ok{job="p",instance="a"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_info{job="p",monitor="docs"}', values: "1+0x60" }
+      - { series: 'parallax_monitor_state{job="p",monitor="docs",state="regional"}', values: "0x3 1x19 0x15 1x20" }
+      - { series: 'parallax_monitor_fault_place{job="p",monitor="docs",place="region:eu"}', values: "_x4 1 stale _x34 1x20" }
+      - { series: 'parallax_monitor_fault_place{job="p",monitor="docs",place="provider:aws"}', values: "_x5 1x7 stale" }
+      - { series: 'parallax_monitor_fault_place{job="p",monitor="docs",place="provider:aws + agent:ap-1"}', values: "_x13 1x10 stale" }
+    promql_expr_test:
+      - expr: count by (place) (count_over_time(ALERTS{alertname="ParallaxRegional"}[9m]))
+        eval_time: 9m
+        exp_samples: [{ labels: '{place="provider:aws"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="ParallaxRegional"}', eval_time: 9m, exp_samples: [] }
+      - expr: count by (place) (ALERTS{alertname="ParallaxRegional"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{place="region:eu"}', value: 1 }]
+    alert_rule_test:
+      - alertname: ParallaxRegional
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { job: p, monitor: docs, state: regional, place: "provider:aws", severity: warning }
+            exp_annotations:
+              summary: "docs is unreachable from provider:aws + agent:ap-1"
+              description: "The server works for other agents. Run `parallax status docs` to see the error, and which regions or providers are affected."
+              runbook_url: https://runbooks.example.com/ParallaxRegional.md
+              dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor=docs
 
   # When a tool outage grows into a full outage, a separate alert fires.
   - name: tool outage becomes full outage

@@ -624,12 +624,22 @@ spec:
           description: The server works for other agents. Run `parallax status {{ $labels.monitor
             }}` to see the error, and which regions or providers are affected.
           runbook_url: https://runbooks.example.com/ParallaxRegional.md
-          summary: '{{ $labels.monitor }} is unreachable from {{ or $labels.place `some
-            regions or providers` }}'
+          summary: '{{ $labels.monitor }} is unreachable from {{ with printf "parallax_monitor_fault_place{job=%q,monitor=%q}"
+            $labels.job $labels.monitor | query }}{{ . | first | label "place" }}{{ else
+            }}{{ or $labels.place `some regions or providers` }}{{ end }}'
         expr: |
-          (monitor:parallax_monitor_state:active{state="regional"} == 1)
-          * on (job, monitor) group_left (place) topk by (job, monitor) (1, parallax_monitor_fault_place)
-          or on (job, monitor) monitor:parallax_monitor_state:active{state="regional"} == 1
+          (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="ParallaxRegional",alertstate="firing"})
+            and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state="regional"}
+          )
+          or on (job, monitor) (
+            (
+              monitor:parallax_monitor_state:active{state="regional"}
+              * on (job, monitor) group_left (place) topk by (job, monitor) (1, parallax_monitor_fault_place)
+              or on (job, monitor) monitor:parallax_monitor_state:active{state="regional"}
+            )
+            and on (job, monitor) parallax_monitor_state{state="regional"} offset 30s == 1
+          )
         keep_firing_for: 1m
         labels:
           severity: warning
