@@ -72,5 +72,5 @@ pub use app::{run, run_with_consumers, run_with_local_agent};
 pub use control::feed::{FeedConsumer, FeedConsumers, FeedTransition};
 pub use deploys::PrometheusAccess;
 pub use history::retention::{Retention, RetentionError};
-pub use metrics::MetricsDetail;
 pub use metrics::push::Pushing;
+pub use metrics::{LatencyBuckets, MetricsDetail};

@@ -18,6 +18,7 @@ pub(crate) mod example;
 mod families;
 mod incidents;
 mod latencies;
+mod latency_buckets;
 mod load;
 mod monitors;
 mod notifications;
@@ -51,12 +52,13 @@ use crate::access::callers::ShedReason;
 use crate::metrics::push::PushTargets;
 use families::Families;
 use scrape::Scrape;
-use series_limits::AgentVersions;
+use series_limits::{AgentVersions, OmissionLog};
 use stream::Slots;
 
 pub(crate) use control_plane::ControlPlane;
 pub(crate) use data_plane::DataPlane;
 pub use detail::MetricsDetail;
+pub use latency_buckets::LatencyBuckets;
 
 /// The formats of `/metrics`, in order of preference. The last one is the fallback.
 pub(crate) const FORMATS: [Format; 2] = [Format::Protobuf, Format::OpenMetrics];
@@ -91,6 +93,8 @@ pub(crate) struct Exporter {
     gauges: Mutex<Gauges>,
     push_targets: Arc<PushTargets>,
     max_series: u64,
+    buckets: LatencyBuckets,
+    omissions: Arc<OmissionLog>,
     /// When the coordinator started.
     started: Instant,
     versions: AgentVersions,
@@ -109,6 +113,7 @@ impl Exporter {
         data: DataPlane,
         push_targets: Arc<PushTargets>,
         max_series: u64,
+        buckets: LatencyBuckets,
         started: Instant,
     ) -> Self {
         Self {
@@ -117,6 +122,8 @@ impl Exporter {
             gauges: Mutex::new(Arc::new(Vec::new)),
             push_targets,
             max_series,
+            buckets,
+            omissions: Arc::default(),
             started,
             versions: AgentVersions::default(),
             slots: Slots::default(),
@@ -182,6 +189,8 @@ impl Exporter {
         Scrape {
             detail,
             max_series: self.max_series,
+            buckets: self.buckets,
+            omissions: Arc::clone(&self.omissions),
             started: self.data.states.clock.ms(self.started),
             data,
             control: control.map(|control| control.values(detail, &self.versions, now())),

@@ -138,40 +138,45 @@ panels:
     queries:
       - { expr: 'max by (region, phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"})' }
   - title: DNS time by region
-    description: Time to resolve the server's name for a probe's first connection. Median of the successful probes over 5 minutes.
+    description: Time to resolve the server's name for a probe's first connection. Median of the successful probes over 5 minutes, and their p95 over an hour.
     kind: lines
     at: [8, 34, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="dns"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="dns"})', legend: "{{region}} p95" }
   - title: Connect time by region
-    description: Time to open a probe's first connection, which is about one round trip. Median of the successful probes over 5 minutes.
+    description: Time to open a probe's first connection, which is about one round trip. Median of the successful probes over 5 minutes, and their p95 over an hour.
     kind: lines
     at: [16, 34, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="connect"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="connect"})', legend: "{{region}} p95" }
   - title: TLS time by region
-    description: Duration of the TLS handshake of a probe's first connection. Median of the successful probes over 5 minutes.
+    description: Duration of the TLS handshake of a probe's first connection. Median of the successful probes over 5 minutes, and their p95 over an hour.
     kind: lines
     at: [0, 42, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="tls"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="tls"})', legend: "{{region}} p95" }
   - title: Network time by region
-    description: One round trip for each request of a probe. Median of the successful probes over 5 minutes.
+    description: One round trip for each request of a probe. Median of the successful probes over 5 minutes, and their p95 over an hour.
     kind: lines
     at: [8, 42, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="network"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="network"})', legend: "{{region}} p95" }
   - title: Server time by region
-    description: Time that a probe waits for responses, without the network time. Median of the successful probes over 5 minutes.
+    description: Time that a probe waits for responses, without the network time. Median of the successful probes over 5 minutes, and their p95 over an hour.
     kind: lines
     at: [16, 42, 8, 8]
     unit: seconds
     queries:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="server"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="server"})', legend: "{{region}} p95" }
 
   - title: Duration by step and phase
     description: Mean time spent in each phase of each step. The bars add up to the duration of a probe. Steps require the full detail level. Otherwise one bar shows the mean of the regions' medians.
@@ -186,7 +191,7 @@ panels:
         by: [step, phase]
         but: 'or on () label_replace(avg by (phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"}), "step", "all steps", "", "")'
   - title: Slowest phases
-    description: The 8 phases of steps with the highest 95th percentile, which is accurate only with native histograms. `wait` includes both a network round trip and the server's time. Steps require the full detail level. Otherwise the lines show each phase's median in its slowest region.
+    description: The 8 phases of steps with the highest 95th percentile, which is accurate only with native histograms. `wait` includes both a network round trip and the server's time. Steps require the full detail level. Otherwise the lines show each phase's hourly p95 in its slowest region.
     kind: lines
     at: [12, 50, 12, 9]
     unit: seconds
@@ -196,5 +201,5 @@ panels:
         where: 'monitor=~"$monitor",region=~"$region"'
         by: [step, phase]
         top: 8
-        but: 'or on () label_replace(max by (phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"}), "step", "median", "", "")'
+        but: 'or on () label_replace(max by (phase) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region"}), "step", "all steps", "", "")'
         legend: "{{step}} {{phase}}"

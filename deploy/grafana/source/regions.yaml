@@ -67,37 +67,42 @@ panels:
     queries:
       - { expr: 'avg by (region, phase) (parallax_region_phase_duration_seconds{region=~"$region"})' }
   - title: DNS time by region
-    description: Time to resolve the server's name for a probe's first connection. Mean of the 5-minute medians of the region's monitors.
+    description: Time to resolve the server's name for a probe's first connection. Mean of the 5-minute medians of the region's monitors, and the highest of their hourly p95.
     kind: lines
     at: [8, 32, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="dns"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{region=~"$region",phase="dns"})', legend: "{{region}} p95" }
   - title: Connect time by region
-    description: Time to open a probe's first connection, which is about one round trip. Mean of the 5-minute medians of the region's monitors.
+    description: Time to open a probe's first connection, which is about one round trip. Mean of the 5-minute medians of the region's monitors, and the highest of their hourly p95.
     kind: lines
     at: [16, 32, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="connect"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{region=~"$region",phase="connect"})', legend: "{{region}} p95" }
   - title: TLS time by region
-    description: Duration of the TLS handshake of a probe's first connection. Mean of the 5-minute medians of the region's monitors.
+    description: Duration of the TLS handshake of a probe's first connection. Mean of the 5-minute medians of the region's monitors, and the highest of their hourly p95.
     kind: lines
     at: [0, 40, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="tls"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{region=~"$region",phase="tls"})', legend: "{{region}} p95" }
   - title: Network time by region
-    description: One round trip for each request of a probe. Mean of the 5-minute medians of the region's monitors.
+    description: One round trip for each request of a probe. Mean of the 5-minute medians of the region's monitors, and the highest of their hourly p95.
     kind: lines
     at: [8, 40, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="network"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{region=~"$region",phase="network"})', legend: "{{region}} p95" }
   - title: Server time by region
-    description: Time that a probe waits for responses, without the network time. Mean of the 5-minute medians of the region's monitors.
+    description: Time that a probe waits for responses, without the network time. Mean of the 5-minute medians of the region's monitors, and the highest of their hourly p95.
     kind: lines
     at: [16, 40, 8, 8]
     unit: seconds
     queries:
       - { expr: 'avg by (region) (parallax_region_phase_duration_seconds{region=~"$region",phase="server"})', legend: "{{region}}" }
+      - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{region=~"$region",phase="server"})', legend: "{{region}} p95" }

@@ -27,6 +27,7 @@ use crate::control::feed::FeedConsumers;
 use crate::deploys::PrometheusAccess;
 use crate::identity::acme::Renewer;
 use crate::identity::certificates::ApiCertificate;
+use crate::metrics::LatencyBuckets;
 
 /// All settings of a coordinator: those of [`Config`], and those that only [`Coordinator`] sets.
 #[derive(Debug, Clone)]
@@ -37,6 +38,7 @@ pub(crate) struct Settings {
     pub(crate) manual: fn(&str) -> Option<&'static [u8]>,
     pub(crate) upkeep: Arc<Upkeep>,
     pub(crate) groups_storms: bool,
+    pub(crate) latency_buckets: LatencyBuckets,
     pub(crate) notification_proxy: Option<NotificationProxy>,
     outbound_proxy: Option<agent::ProbeProxy>,
     pub(crate) probe_proxy: Option<agent::ProbeProxy>,
@@ -108,6 +110,7 @@ impl From<Config> for Settings {
             manual: |_| None,
             upkeep: Arc::default(),
             groups_storms: true,
+            latency_buckets: LatencyBuckets::default(),
             shares_http_listen: false,
             notification_proxy: None,
             outbound_proxy: None,
@@ -175,6 +178,12 @@ impl Coordinator {
     /// data directory, for the buffers of pushed metrics.
     pub fn with_cluster(mut self, cluster: Cluster) -> Self {
         self.cluster = Some(cluster);
+        self
+    }
+
+    /// Selects the classic buckets of the probe duration in scraped and pushed metrics.
+    pub const fn with_latency_buckets(mut self, buckets: LatencyBuckets) -> Self {
+        self.settings.latency_buckets = buckets;
         self
     }
 

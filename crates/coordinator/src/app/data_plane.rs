@@ -8,7 +8,7 @@ use store::DynStore;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::config::{Config, Storage};
+use super::config::Storage;
 use crate::base::clock::{MonotonicClock, unix_ms};
 use crate::base::sync::{ChangeSignal, WriteLock};
 use crate::control::checkpoints::CheckpointWriter;
@@ -49,7 +49,7 @@ impl DataPlane {
     pub(super) fn new(
         store: DynStore,
         ledger: Ledger,
-        config: &Config,
+        config: &super::Settings,
         push_targets: Arc<PushTargets>,
         shutdown: CancellationToken,
     ) -> (Self, mpsc::Receiver<Request>) {
@@ -82,7 +82,13 @@ impl DataPlane {
             fleet: fleet.clone(),
         };
         let max_series = config.max_exported_series;
-        let exporter = Exporter::new(sources, push_targets.clone(), max_series, started);
+        let exporter = Exporter::new(
+            sources,
+            push_targets.clone(),
+            max_series,
+            config.latency_buckets,
+            started,
+        );
         let data = Self {
             checkpoints: Arc::new(CheckpointWriter {
                 store: store.clone(),

@@ -25,7 +25,7 @@ use crate::fleet::connections::{AgentCounters, AgentView, Identity};
 use crate::fleet::peering::Path;
 use crate::ingest::admission::Admission;
 use crate::status::monitor_rows::{MonitorRow, Part, Row, ToolsRow, VerdictRow};
-use crate::status::monitor_states::{Region, ServerProtocol};
+use crate::status::monitor_states::{PhaseStatistic, Region, ServerProtocol};
 
 const DOCS: &str = "docs";
 /// An arbitrary time in November 2023.
@@ -117,6 +117,8 @@ pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
     Ok(Scrape {
         detail,
         max_series: 1_000_000,
+        buckets: super::LatencyBuckets::Auto,
+        omissions: std::sync::Arc::default(),
         started: START_MS,
         data,
         control: Some((control, monitors)),
@@ -202,7 +204,7 @@ fn row() -> anyhow::Result<Row> {
         Part::Missed,
         Part::Duration,
         Part::Phases,
-        Part::PhaseMedians,
+        Part::RecentPhases(PhaseStatistic::Median),
     ];
     Ok(Row {
         protocols: eras.into_iter().map(protocols).collect(),

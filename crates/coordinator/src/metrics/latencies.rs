@@ -1,4 +1,4 @@
-//! The latency histograms of whole probes and of their phases, and the phase medians of regions.
+//! The latency histograms of whole probes and of their phases, and the phase gauges of regions.
 
 use api_types::internal::REGION_PHASES;
 use window::Buckets;
@@ -8,6 +8,7 @@ use super::Result;
 use super::page::{Page, region_labels};
 use super::sink::{Bounds, Family, Kind, Sink};
 use crate::status::monitor_rows::Part;
+use crate::status::monitor_states::PhaseStatistic;
 
 const DURATION: Family = Family {
     level: Standard,
@@ -28,21 +29,37 @@ const MEDIANS: Family = Family {
     help: "Median duration of a phase in the region's successful scheduled probes of the last five minutes, or in the latest one. The phases dns, connect and tls are those of a probe's first connection. The phases network (one round trip per request) and server (the remaining wait) are sums over a probe. A phase that was not measured has no series.",
 };
 
+const TAILS: Family = Family {
+    level: Standard,
+    kind: Kind::Gauge,
+    name: "parallax_region_phase_duration_p95_seconds",
+    help: "95th percentile of a phase in the region's successful scheduled probes of the last hour, as in the status API. The phases are those of parallax_region_phase_duration_seconds.",
+};
+
 impl Page<'_> {
     #[expect(clippy::cast_precision_loss, reason = "a metric")]
-    pub(super) fn phase_medians(&self, out: &mut dyn Sink) -> Result {
-        self.each_region(out, &MEDIANS, Part::PhaseMedians, |out, labels, row| {
-            let [monitor, region] = labels;
-            if !self.median_budget.has(monitor.1) {
-                return Ok(());
-            }
-            for (phase, median) in REGION_PHASES.into_iter().zip(row.phase_medians) {
-                if let Some(us) = median {
-                    out.float(&[monitor, region, ("phase", phase)], us as f64 / 1e6)?;
+    pub(super) fn phase_gauges(&self, out: &mut dyn Sink, statistic: PhaseStatistic) -> Result {
+        let (family, budget) = match statistic {
+            PhaseStatistic::Median => (&MEDIANS, &self.median_budget),
+            PhaseStatistic::P95 => (&TAILS, &self.p95_budget),
+        };
+        self.each_region(
+            out,
+            family,
+            Part::RecentPhases(statistic),
+            |out, labels, row| {
+                let [monitor, region] = labels;
+                if !budget.has(monitor.1) {
+                    return Ok(());
                 }
-            }
-            Ok(())
-        })
+                for (phase, duration) in REGION_PHASES.into_iter().zip(row.recent_phases) {
+                    if let Some(us) = duration {
+                        out.float(&[monitor, region, ("phase", phase)], us as f64 / 1e6)?;
+                    }
+                }
+                Ok(())
+            },
+        )
     }
 
     pub(super) fn latencies(&self, out: &mut dyn Sink) -> Result {

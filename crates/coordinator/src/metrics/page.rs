@@ -9,9 +9,9 @@ use window::Buckets;
 
 use super::series_limits::Budget;
 use super::sink::{Bounds, Family, Sink};
-use super::{Histograms, MetricsDetail, Result};
+use super::{Histograms, LatencyBuckets, MetricsDetail, Result};
 use crate::status::monitor_rows::{MonitorRow, Part, Row, Size, VerdictRow};
-use crate::status::monitor_states::STATES;
+use crate::status::monitor_states::{PhaseStatistic, STATES};
 
 /// Series in a classic histogram: one for each bound, plus `+Inf`, the sum and the count.
 const CLASSIC_SERIES: usize = Buckets::BOUNDS_SECONDS.len() + 3;
@@ -47,6 +47,8 @@ pub(super) struct Page<'a> {
     /// Determines which monitors have phase medians. They get only the series that `budget` leaves,
     /// so that they never displace those of an alert.
     pub(super) median_budget: Budget,
+    /// Determines which monitors have the phases' p95. They get only the series that the medians leave.
+    pub(super) p95_budget: Budget,
     /// The bounds for whole probes. All monitors have the same, because queries sum them by `le`.
     pub(super) bounds: Bounds,
 }
@@ -59,6 +61,7 @@ impl<'a> Page<'a> {
         detail: MetricsDetail,
         histograms: Histograms,
         max_series: u64,
+        buckets: LatencyBuckets,
     ) -> Self {
         let is_full = detail == MetricsDetail::Full;
         let mut page = Self {
@@ -68,6 +71,7 @@ impl<'a> Page<'a> {
             budget: Budget::new(if is_full { max_series / 2 } else { max_series }),
             phase_budget: Budget::new(max_series / 2),
             median_budget: Budget::new(0),
+            p95_budget: Budget::new(0),
             bounds: Bounds::Coarse,
         };
         let series_per_phase = match histograms {
@@ -89,16 +93,21 @@ impl<'a> Page<'a> {
             }
             page.verdicts.extend(row.verdict.map(|it| (row.name, it)));
         }
-        page.median_budget = page.budget.remainder();
-        for ((monitor, _), series) in page.verdicts.iter().zip(medians) {
-            page.median_budget.take(monitor, series);
-        }
+
+        let names = page.verdicts.iter().map(|(name, _)| name.as_str());
+        let gauges = names.zip(medians);
+        page.median_budget = page.budget.remainder_after(gauges.clone());
+        page.p95_budget = page.median_budget.remainder_after(gauges);
+
         // Pushed series are queued on disk, and their receiver can take native histograms instead.
-        if histograms != Histograms::Both
-            && total as u64 <= MAX_FINE_SERIES.min(max_series / FINE_LIMIT_DIVISOR)
-        {
-            page.bounds = Bounds::Fine;
-        }
+        // `total` omits the p95 gauges, so that they cost no scrape its fine buckets.
+        let has_room = histograms != Histograms::Both
+            && total as u64 <= MAX_FINE_SERIES.min(max_series / FINE_LIMIT_DIVISOR);
+        page.bounds = match buckets {
+            LatencyBuckets::Auto if has_room => Bounds::Fine,
+            LatencyBuckets::Auto | LatencyBuckets::Coarse => Bounds::Coarse,
+            LatencyBuckets::Few => Bounds::Few,
+        };
         page
     }
 
@@ -107,8 +116,8 @@ impl<'a> Page<'a> {
         // Rules that were written for earlier releases may select `all`.
         let mut counts = vec![("all", 0), ("non_paging", self.budget.omitted())];
         if self.detail != MetricsDetail::Minimal {
-            let without_medians = self.median_budget.omitted();
-            counts.push(("phases", self.phase_budget.omitted().max(without_medians)));
+            let without_gauges = self.median_budget.omitted().max(self.p95_budget.omitted());
+            counts.push(("phases", self.phase_budget.omitted().max(without_gauges)));
         }
         counts
     }
@@ -196,7 +205,8 @@ impl<'a> Page<'a> {
         self.region_states(out)?;
         self.contracts(out)?;
         self.protocols(out)?;
-        self.phase_medians(out)?;
+        self.phase_gauges(out, PhaseStatistic::Median)?;
+        self.phase_gauges(out, PhaseStatistic::P95)?;
         self.latencies(out)
     }
 }

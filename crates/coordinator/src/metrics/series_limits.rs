@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
+use super::MetricsDetail;
 use crate::fleet::connections::AgentView;
 
 /// Maximum number of `version` label values per agent. Each creates a series, and the agent chooses
@@ -71,14 +72,45 @@ impl Budget {
         self.end.as_deref().is_none_or(|end| monitor < end)
     }
 
-    /// Returns a budget of the series that are left.
-    pub(super) const fn remainder(&self) -> Self {
-        Self::new(self.left)
+    /// Returns a budget of the series that are left, on which each of `monitors` has drawn.
+    pub(super) fn remainder_after<'a>(
+        &self,
+        monitors: impl Iterator<Item = (&'a str, usize)>,
+    ) -> Self {
+        let mut remainder = Self::new(self.left);
+        for (monitor, series) in monitors {
+            remainder.take(monitor, series);
+        }
+        remainder
     }
 
     /// Returns the number of monitors that did not fit.
     pub(super) const fn omitted(&self) -> usize {
         self.omitted
+    }
+}
+
+/// Logs a warning when the series limit starts to remove series from a detail level.
+#[derive(Debug, Default)]
+pub(super) struct OmissionLog(Mutex<BTreeSet<(MetricsDetail, &'static str)>>);
+
+impl OmissionLog {
+    /// Takes the number of monitors that lack each kind of series in one scrape or push.
+    pub(super) fn record(&self, detail: MetricsDetail, unexported: &[(&'static str, usize)]) {
+        let mut logged = self.0.lock();
+        for &(series, monitors) in unexported {
+            if monitors == 0 {
+                logged.remove(&(detail, series));
+            } else if logged.insert((detail, series)) {
+                tracing::warn!(
+                    %detail,
+                    series,
+                    monitors,
+                    "max-exported-series: the limit removes series of the monitors that are last by \
+                     name; raise the limit, or use a smaller detail level"
+                );
+            }
+        }
     }
 }
 

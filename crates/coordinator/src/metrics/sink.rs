@@ -24,6 +24,8 @@ pub(super) enum Kind {
 /// The bounds of a classic histogram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bounds {
+    /// The coarse bounds within [`FEW_BOUNDS_SECONDS`].
+    Few,
     /// [`Buckets::BOUNDS_SECONDS`].
     Coarse,
     /// The coarse bounds, and eight more for each doubling.
@@ -105,6 +107,9 @@ impl dyn Sink + '_ {
     }
 }
 
+/// The durations that a probe of a remote server usually has.
+const FEW_BOUNDS_SECONDS: std::ops::RangeInclusive<f64> = 0.05..=30.0;
+
 /// A probe that a counter or a bucket has counted.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Exemplar {
@@ -130,10 +135,10 @@ pub(super) fn classic_buckets(
 ) -> impl Iterator<Item = (f64, u64, Option<Exemplar>)> {
     let (mut below, mut previous) = (0, 0.0);
     let rows = match bounds {
-        Bounds::Coarse => latencies.rows(),
+        Bounds::Few | Bounds::Coarse => latencies.rows(),
         Bounds::Fine => window::internal::fine_rows(latencies),
     };
-    rows.into_iter().map(move |(bound, count)| {
+    let buckets = rows.into_iter().map(move |(bound, count)| {
         let lower = std::mem::replace(&mut previous, bound);
         // Exemplars are stored by coarse bucket, and each belongs to one fine bucket.
         let at = Buckets::BOUNDS_SECONDS.partition_point(|coarse| *coarse < bound);
@@ -146,5 +151,9 @@ pub(super) fn classic_buckets(
         });
         let exemplar = exemplar.filter(|it| lower < it.value && it.value <= bound);
         (bound, below, exemplar)
+    });
+    // The counts are cumulative, so the remaining buckets include those that are left out.
+    buckets.filter(move |(bound, ..)| {
+        bounds != Bounds::Few || FEW_BOUNDS_SECONDS.contains(bound) || bound.is_infinite()
     })
 }

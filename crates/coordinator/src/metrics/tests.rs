@@ -318,7 +318,7 @@ fn the_series_limit_keeps_paging_series_at_every_level() {
 #[test]
 fn only_measured_phases_have_a_median() {
     let mut monitor = named("docs");
-    monitor.regions[0].phase_medians = [None, Some(20_000), None, Some(80_000), Some(0)];
+    monitor.regions[0].recent_phases = [None, Some(20_000), None, Some(80_000), Some(0)];
     let text = text(Standard, &[monitor]);
     let prefix = r#"parallax_region_phase_duration_seconds{monitor="docs",region="eu",phase=""#;
     let found = text.lines().filter_map(|line| line.strip_prefix(prefix));
@@ -328,20 +328,45 @@ fn only_measured_phases_have_a_median() {
 
 /// Release 0.4.0 charged 130 series for each of these monitors.
 #[test]
-fn phase_medians_do_not_displace_other_series() {
+fn phase_gauges_do_not_displace_other_series() {
     let monitors = ["a", "b", "c"].map(|name| MonitorRow {
         name: name.to_owned(),
         ..healthy_monitor()
     });
-    for with_medians in 0..=3 {
+    // Each monitor has 20 medians and 20 p95 gauges. The medians of all monitors come first.
+    for room in 0..=6_usize {
+        let (with_medians, with_p95) = (room.min(3), room.saturating_sub(3));
         let mut scrape = example::scrape(Standard).unwrap();
-        scrape.max_series = 3 * 130 + 20 * with_medians;
+        scrape.max_series = 3 * 130 + 20 * room as u64;
         let text = text_of(scrape, &monitors);
-        let medians = text.matches("parallax_region_phase_duration_seconds{");
-        assert_eq!(medians.count() as u64, 20 * with_medians);
+        let count = |name: &str| {
+            text.matches(&format!("parallax_region_phase_{name}{{"))
+                .count()
+        };
+        assert_eq!(count("duration_seconds"), 20 * with_medians);
+        assert_eq!(count("duration_p95_seconds"), 20 * with_p95);
         assert!(text.contains("{series=\"non_paging\"} 0"));
-        assert!(text.contains(&format!("{{series=\"phases\"}} {}", 3 - with_medians)));
+        assert!(text.contains(&format!("{{series=\"phases\"}} {}", 3 - with_p95)));
     }
+}
+
+#[test]
+fn the_setting_selects_the_buckets_and_keeps_every_sample() {
+    let lines = |buckets| {
+        let mut scrape = example::scrape(Standard).unwrap();
+        scrape.buckets = buckets;
+        let text = text_of(scrape, &[named("docs")]);
+        let prefix = r#"parallax_probe_duration_seconds_bucket{le=""#;
+        let labels = r#"",monitor="docs",region="eu"}"#;
+        let buckets = text.lines().filter_map(|line| line.strip_prefix(prefix));
+        Vec::from_iter(buckets.map(|line| line.split(" #").next().unwrap().replace(labels, "")))
+    };
+
+    assert_eq!(lines(LatencyBuckets::Auto).len(), 149);
+    assert_eq!(lines(LatencyBuckets::Coarse).len(), 16);
+    // The only sample, of 20 ms, is below the first bound.
+    let few = "0.05 1, 0.1 1, 0.2 1, 0.5 1, 1.0 1, 2.0 1, 5.0 1, 10.0 1, 30.0 1, +Inf 1";
+    assert_eq!(lines(LatencyBuckets::Few).join(", "), few);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use verdict::Ms;
 use verdict::internal::Symptom;
 use window::Buckets;
 
-use super::monitor_states::{Exemplars, ProbeCounter, Region, ServerProtocol};
+use super::monitor_states::{Exemplars, PhaseStatistic, ProbeCounter, Region, ServerProtocol};
 
 /// The part of each monitor that a scan copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(crate) enum Part {
     Protocols,
     Duration,
     Phases,
-    PhaseMedians,
+    RecentPhases(PhaseStatistic),
 }
 
 /// A copy of one monitor. The fields outside the requested [`Part`] are empty.
@@ -121,7 +121,7 @@ pub(crate) struct Row {
     pub(crate) exemplars: Exemplars,
     pub(crate) phases: Vec<((Step, Phase), Buckets)>,
     /// In microseconds, in the order of [`api_types::internal::REGION_PHASES`].
-    pub(crate) phase_medians: ByPhase<u64>,
+    pub(crate) recent_phases: ByPhase<u64>,
     pub(crate) protocols: BTreeSet<ServerProtocol>,
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
     /// In seconds.
@@ -141,7 +141,7 @@ impl Row {
             duration: Buckets::default(),
             exemplars: Exemplars::default(),
             phases: Vec::new(),
-            phase_medians: ByPhase::default(),
+            recent_phases: ByPhase::default(),
             protocols: BTreeSet::new(),
             certificate_expires_at: None,
             certificate_lifetime: None,
@@ -162,10 +162,14 @@ impl Row {
                     row.exemplars.clone_from(region.exemplars());
                 }
                 Part::Phases => row.phases = pairs(region.phases().iter()),
-                Part::PhaseMedians if state != RegionState::Unknown => {
-                    row.phase_medians = region.phase_medians();
+                Part::RecentPhases(statistic) if state != RegionState::Unknown => {
+                    row.recent_phases = region.recent_phases(*statistic);
                 }
-                Part::States | Part::PhaseMedians | Part::Verdict | Part::Labels | Part::Tools => {}
+                Part::States
+                | Part::RecentPhases(_)
+                | Part::Verdict
+                | Part::Labels
+                | Part::Tools => {}
             }
         }
         row

@@ -55,7 +55,7 @@ use disagreement::Disagreements;
 use monitors::{MonitorEntry, Monitors};
 pub(crate) use probes::{FailingPart, LastProbe};
 pub(crate) use protocols::ServerProtocol;
-pub(crate) use recent::Percentiles;
+pub(crate) use recent::{Percentiles, PhaseStatistic};
 pub(crate) use region::{Region, RegionView};
 pub(crate) use shards::ReplayedMonitor;
 pub(crate) use small_map::SmallMap;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 
 use clap::Parser;
-use parallax_coordinator::{Config, Heartbeat, MetricsDetail, Pushing, Retention};
+use parallax_coordinator::{Config, Heartbeat, LatencyBuckets, MetricsDetail, Pushing, Retention};
 use telemetry::logs::Format;
 
 use crate::local_agent::LocalAgentArgs;
@@ -215,6 +215,11 @@ pub(super) struct Cli {
         default_value_t = Config::MAX_EXPORTED_SERIES)]
     #[arg(help_heading = "Metrics")]
     pub(super) max_exported_series: u64,
+    /// Classic buckets of the probe duration in scraped and pushed metrics: `auto` for fine buckets
+    /// while a scrape has few monitors, `coarse` for 15 bounds, or `few` for 9
+    #[arg(long, env = "PARALLAX_LATENCY_BUCKETS", value_name = "BUCKETS", default_value_t = LatencyBuckets::Auto)]
+    #[arg(help_heading = "Metrics")]
+    pub(super) latency_buckets: LatencyBuckets,
     /// Private network in which the coordinator may contact OAuth authorization servers,
     /// notification channels and --prometheus-url, in addition to public
     /// addresses, such as 10.1.0.0/16, or 10.1.0.0/16#8443 for one port. The

@@ -105,6 +105,7 @@ fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     let mut coordinator = Coordinator::new(config)
         .with_described_settings(settings.effective.iter().map(describe).collect())
         .with_manual(|path| MANUAL.get_file(path).map(include_dir::File::contents))
+        .with_latency_buckets(cli.latency_buckets)
         .with_storm_grouping(!cli.no_storm_grouping)
         .with_pages_on_http_listen(cli.urls.pages_on_http_listen);
     if let Some(acme) = acme {

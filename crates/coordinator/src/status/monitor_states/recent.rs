@@ -12,7 +12,7 @@ use window::Fold;
 const WINDOW: Duration = Duration::from_secs(3600);
 /// Samples expire in slices of this length. A slice starts with its first sample.
 const SLICE: Duration = Duration::from_secs(60);
-/// The period that [`Recent::phase_medians`] covers.
+/// The period that [`PhaseStatistic::Median`] covers.
 const MEDIAN_WINDOW: Duration = Duration::from_secs(300);
 /// Number of significant bits that a [`Fold`] keeps of each value.
 const SIGNIFICANT_BITS: u32 = 10;
@@ -28,6 +28,15 @@ pub(crate) struct Percentiles {
     pub(crate) window: Duration,
     /// The same three percentiles of each phase.
     pub(crate) phases_us: ByPhase<[u64; 3]>,
+}
+
+/// What a gauge reports about the duration of a phase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PhaseStatistic {
+    /// The median of five minutes.
+    Median,
+    /// The 95th percentile of an hour. Five minutes have too few probes for it.
+    P95,
 }
 
 /// A duration in two bytes: the significant bits of its microseconds, and above them their shift.
@@ -123,8 +132,10 @@ impl Recent {
         let (start, newest) = (self.newest?, self.samples.back()?.slice);
         let age = |it: &Sample| (now + it.age(newest)).saturating_duration_since(start);
         let first = self.samples.partition_point(|it| age(it) > WINDOW);
-        let quantiles =
-            |it: &Fold| Some([it.quantile(0.5)?, it.quantile(0.95)?, it.quantile(0.99)?]);
+        let quantiles = |all: &Fold| {
+            let [p50, p95, p99] = [0.5, 0.95, 0.99].map(|rank| all.quantile(rank));
+            Some([p50?, p95?, p99?])
+        };
         let total = self.histogram(first, |it| Some(it.total));
         let [p50_us, p95_us, p99_us] = quantiles(&total)?;
         Some(Percentiles {
@@ -137,14 +148,15 @@ impl Recent {
         })
     }
 
-    /// Returns the median of each phase in microseconds, over the five minutes that end with the
-    /// latest sample.
-    pub(super) fn phase_medians(&self) -> ByPhase<u64> {
+    /// Returns a statistic of each phase in microseconds. Its period ends with the latest sample.
+    pub(super) fn phases(&self, statistic: PhaseStatistic) -> ByPhase<u64> {
+        let (window, rank) = match statistic {
+            PhaseStatistic::Median => (MEDIAN_WINDOW, 0.5),
+            PhaseStatistic::P95 => (WINDOW, 0.95),
+        };
         let newest = self.samples.back().map_or(0, |sample| sample.slice);
-        let first = self
-            .samples
-            .partition_point(|it| it.age(newest) >= MEDIAN_WINDOW);
-        from_fn(|phase| self.histogram(first, |it| it.phases[phase]).quantile(0.5))
+        let first = self.samples.partition_point(|it| it.age(newest) >= window);
+        from_fn(|phase| self.histogram(first, |it| it.phases[phase]).quantile(rank))
     }
 
     /// Collects one duration of each sample from the position `first` on.
@@ -184,8 +196,12 @@ mod tests {
             [None, Some([70, 97, 100]), None, None, Some([1; 3])]
         );
         assert_eq!(
-            recent.phase_medians(),
+            recent.phases(PhaseStatistic::Median),
             [None, Some(98), None, None, Some(1)]
+        );
+        assert_eq!(
+            recent.phases(PhaseStatistic::P95),
+            [None, Some(97), None, None, Some(1)]
         );
     }
 

@@ -9,7 +9,7 @@ use window::Buckets;
 
 use super::counters::{Exemplars, ProbeCounter, ProbeExemplar};
 use super::probes::{LastProbe, Probes};
-use super::recent::{Percentiles, Recent};
+use super::recent::{Percentiles, PhaseStatistic, Recent};
 use super::{SmallMap, reason_label};
 use crate::base::latencies::{Measured, ParsedWindow, has_latency};
 
@@ -192,13 +192,13 @@ impl Region {
         &self.phases
     }
 
-    /// Returns the current median of each phase in microseconds. There is none while all agents fail.
-    pub(crate) fn phase_medians(&self) -> ByPhase<u64> {
+    /// Returns a current statistic of each phase in microseconds. There is none while all agents fail.
+    pub(crate) fn recent_phases(&self, statistic: PhaseStatistic) -> ByPhase<u64> {
         let mut probes = self.probes.iter().peekable();
         if probes.peek().is_some() && !probes.any(|it| has_latency(&it.outcome)) {
             return ByPhase::default();
         }
-        self.recent.phase_medians()
+        self.recent.phases(statistic)
     }
 
     /// Returns a snapshot that combines this region with the evaluator's view of it.

@@ -96,7 +96,7 @@ impl MonitorEntry {
                 reviews: self.contract.reviews.to_vec(),
             });
         } else {
-            let needs_states = matches!(part, Part::States | Part::PhaseMedians);
+            let needs_states = matches!(part, Part::States | Part::RecentPhases(_));
             let views = needs_states.then(|| self.evaluator.regions(mesh, at));
             let copy = |name: &str, region: &Region| {
                 let view = views.iter().flatten().find(|view| *view.region == *name);
