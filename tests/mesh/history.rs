@@ -77,6 +77,10 @@ async fn history_counts_each_result_once_after_a_restart() {
         "url": server.url(), "interval": "10s", "step_timeout": "2s", "total_timeout": "5s",
     });
     assert_eq!(coordinator.put("docs", &spec).await.status, 201);
+    assert_hint(
+        &history(&coordinator, "").await,
+        "This period has no rollup yet",
+    );
     for region in ["eu", "us"] {
         coordinator.until_state("docs", region, "ok").await;
     }
@@ -114,9 +118,32 @@ async fn history_counts_each_result_once_after_a_restart() {
     let ok = all[&("ok".to_owned(), String::new())];
     let latency = &seen["total"]["latency"];
     assert_eq!(latency["samples"], ok);
-    assert!(latency["p50_ms"].as_f64() <= latency["max_ms"].as_f64());
+    assert_percentiles_rise(latency);
+    let mut points = seen["points"].as_array().unwrap().iter();
+    assert_percentiles_rise(&points.find(|point| point["latency"].is_object()).unwrap()["latency"]);
+    assert_eq!(seen["hint"], Value::Null);
+    for (query, hint) in [
+        ("phases=true&step=5m", "use a `step` of whole hours"),
+        ("phases=true&step=1h", "have no hourly rollup yet"),
+    ] {
+        assert_hint(&history(&coordinator, query).await, hint);
+    }
     assert_cli_agrees(&coordinator, &all).await;
     coordinator.stop().await;
+}
+
+fn assert_percentiles_rise(latency: &Value) {
+    let fields = ["p50_ms", "p90_ms", "p95_ms", "p99_ms", "max_ms"];
+    let values = fields.map(|field| latency[field].as_f64().unwrap());
+    assert!(values.is_sorted(), "{latency}");
+}
+
+fn assert_hint(history: &Value, missing: &str) {
+    let hint = history["hint"].as_str().unwrap();
+    assert!(
+        hint.contains(missing) && hint.contains("/monitors/docs/status"),
+        "{hint}"
+    );
 }
 
 /// Asserts that `parallax history` and `parallax export` report the same counts.

@@ -6,6 +6,7 @@ mod access;
 mod api;
 mod apply;
 mod basics;
+mod changes;
 mod contract;
 mod deploys;
 mod enrolment;

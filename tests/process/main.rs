@@ -8,6 +8,7 @@ mod backup;
 mod bad_inputs;
 mod browser;
 mod chains;
+mod changes;
 mod channels;
 mod cluster;
 mod compatibility;

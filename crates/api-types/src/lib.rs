@@ -18,12 +18,14 @@
 //! - A field that is added to a response must be an `Option` or have `#[serde(default)]`, so that a
 //!   client still works with an older coordinator.
 
+mod added_fields;
 mod address;
 pub mod agents;
 mod aliases;
 pub mod apply;
 pub mod audit;
 pub mod authority;
+mod changes;
 mod closure;
 pub mod contract;
 mod course;
@@ -89,8 +91,10 @@ mod witness_errors;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::added_fields::{AddedField, set_incident_place};
     pub use crate::address::is_private;
     pub use crate::aliases::AliasKind;
+    pub use crate::changes::{Change, ChangeList};
     pub use crate::closure::{
         ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
         is_ended_by_edit, recovered_at,

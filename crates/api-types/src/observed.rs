@@ -40,6 +40,9 @@ pub struct ObservedHistory {
     pub history: History,
     /// The share of the elapsed period in which the monitor's state is known, in percent.
     pub observed_percent: Option<f64>,
+    /// Says where to find figures that are missing because they have no rollup. Absent if none are missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
 }
 
 /// What a status page currently shows.

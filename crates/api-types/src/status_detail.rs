@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 
 use crate::Lenient;
+use crate::added_fields::AddedField;
 use crate::contract::ToolListRegions;
 use crate::network_findings::{AddressStatus, NetworkFinding};
 use crate::phases::RegionPhases;
@@ -17,7 +18,7 @@ use crate::rollout::Rollout;
 use crate::status::Status;
 use crate::tool_latency::ToolLatency;
 
-// `remote` derives inherent functions that omit `phases`. Use the traits, which wrap them.
+// `remote` derives inherent functions that omit `phases` and `p90_ms`. Use the traits, which wrap them.
 // A new field needs `#[serde(default)]` unless it is an `Option`, because older coordinators omit it.
 /// The current status of a monitor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +31,9 @@ pub struct StatusDetail {
     /// The phases of each region. The JSON has them in that region.
     #[serde(skip)]
     pub phases: BTreeMap<String, RegionPhases>,
+    /// The 90th percentile of each region's `latency`, in milliseconds. The JSON has it there.
+    #[serde(skip)]
+    pub p90_ms: BTreeMap<String, f64>,
     /// The share of probes that fail. Present only while the verdict is about a target that fails
     /// some of its probes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -146,6 +150,8 @@ impl Serialize for StatusDetail {
         let written = fields["regions"].as_array_mut().into_iter().flatten();
         for (written, region) in written.zip(&self.regions) {
             written["phases"] = json!(self.phases_of(&region.region));
+            let p90_ms = self.p90_ms.get(&region.region).copied();
+            AddedField::P90.set(&mut written["latency"], p90_ms);
         }
         fields.serialize(output)
     }
@@ -160,6 +166,9 @@ impl<'de> Deserialize<'de> for StatusDetail {
         for (written, region) in written.zip(&detail.status.regions) {
             if let Ok(phases) = RegionPhases::deserialize(&written["phases"]) {
                 detail.phases.insert(region.region.clone(), phases);
+            }
+            if let Some(p90_ms) = written["latency"][AddedField::P90.name].as_f64() {
+                detail.p90_ms.insert(region.region.clone(), p90_ms);
             }
         }
         Ok(detail)

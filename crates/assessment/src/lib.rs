@@ -1,5 +1,5 @@
 //! Decides, once and without IO, what a result counts as and what a monitor's state means for the
-//! server's users. `docs/design/assessment.md` lists who reads these decisions.
+//! server's users. `docs/design/incidents.md` lists who reads these decisions.
 
 mod access;
 mod concern;
@@ -28,8 +28,8 @@ pub mod internal {
     pub use crate::grade::Grade;
     pub use crate::impact::{Alert, Impact, Response, Service};
     pub use crate::place::{
-        affected_places, edges, place_name, regional_sides, sides, unaffected_places, uplink_agent,
-        uplink_scope,
+        affected_places, edges, incident_place, place_name, regional_sides, sides,
+        unaffected_places, uplink_agent, uplink_scope,
     };
     pub use crate::release::{Downtime, excluded_agents};
     pub use crate::rollout::{ahead_sentence, behind_headline, rollout_of};

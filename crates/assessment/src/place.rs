@@ -70,6 +70,12 @@ pub fn regional_sides(incident: &Incident) -> Option<Sides<'_>> {
     Some(sides(evidence)).filter(|it| is_regional && !it.affected.is_empty())
 }
 
+/// Returns the place of an incident as the API spells it, if the incident affects only some agents.
+#[must_use]
+pub fn incident_place(incident: &Incident) -> Option<String> {
+    regional_sides(incident)?.label()
+}
+
 /// Names the place of a fault for a title, such as `eu`, `aws (eu, us)` or `agent us-1`.
 #[must_use]
 pub fn place_name(sides: &Sides) -> String {

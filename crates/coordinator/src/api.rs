@@ -8,6 +8,7 @@ mod apply;
 mod audit;
 mod backup;
 mod body;
+mod changes;
 mod confinement;
 mod connection;
 mod contract;
@@ -28,6 +29,7 @@ mod history;
 mod hooks;
 mod incidents;
 mod keys;
+mod listener;
 mod listing;
 mod load_shedding;
 mod loading;
@@ -68,22 +70,14 @@ use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, State};
 use axum::{Extension, Router};
-use http::{Request, StatusCode};
-use hyper::body::Incoming;
-use hyper::service::{Service as _, service_fn};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto;
-use hyper_util::server::graceful::GracefulShutdown;
-use hyper_util::service::TowerToHyperService;
+use http::StatusCode;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::access::callers::{Access, ShedReason};
-use crate::base::client_addr::rate_limit_key;
 use crate::base::external_url::{PATH_PROBLEM, path_prefix};
 use crate::identity::tls::Accepted;
 use crate::state::AppState;
-use connection::{Connections, Peer, PrefaceTimeout};
+use listener::serve_listener;
 use loading::Loading;
 use openapi::Document;
 use operation::Operation;
@@ -98,19 +92,8 @@ type Shared = State<Arc<AppState>>;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use fuzzing::body;
 
-/// Time limit for detecting the HTTP version of a connection, and for reading each request head.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for reading a request body. It allows [`MAX_BODY_BYTES`] even on a slow link.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Size of the read buffer of an HTTP/1.1 connection, which limits the size of a request head.
-const MAX_HEAD_BYTES: usize = 64 << 10;
-/// Maximum size of an HTTP/2 header list, as defined in RFC 9113, section 6.5.2.
-const MAX_HEADER_LIST_BYTES: u32 = 32 << 10;
-/// Maximum number of headers in an HTTP/1.1 request.
-const MAX_HEADERS: usize = 100;
-/// Maximum number of concurrent requests on an HTTP/2 connection. Each response stays in memory
-/// until the client reads it.
-const MAX_STREAMS: u32 = 100;
 
 /// Serves the API until `shutdown` is cancelled, then finishes the requests in progress.
 ///
@@ -158,74 +141,6 @@ pub(crate) async fn serve(
         serve_listener(access, metrics, scrapers, &shutdown).await;
     };
     tokio::join!(serve_listener(access, api, incoming, &shutdown), metrics);
-}
-
-/// Serves the connections of one listener.
-async fn serve_listener(
-    access: &Access,
-    router: Router,
-    mut incoming: mpsc::Receiver<Accepted>,
-    shutdown: &CancellationToken,
-) {
-    let service = TowerToHyperService::new(router);
-    let mut builder = auto::Builder::new(TokioExecutor::new());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIMEOUT)
-        .max_buf_size(MAX_HEAD_BYTES)
-        .max_headers(MAX_HEADERS);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .keep_alive_interval(HEAD_TIMEOUT)
-        .max_header_list_size(MAX_HEADER_LIST_BYTES)
-        .max_concurrent_streams(MAX_STREAMS);
-    let graceful = GracefulShutdown::new();
-    let connections = Connections::default();
-    loop {
-        let connection = tokio::select! {
-            () = shutdown.cancelled() => break,
-            connection = incoming.recv() => match connection {
-                Some(connection) => connection,
-                None => break,
-            },
-        };
-        let peer = connection.address().ip();
-        // A trusted proxy connects on behalf of all clients, so it is exempt from the limit.
-        let permit = if access.is_proxy(peer) {
-            None
-        } else {
-            let Some(permit) = connections.admit(rate_limit_key(peer)) else {
-                access.record_shed(ShedReason::Connections);
-                continue;
-            };
-            Some(permit)
-        };
-        let (inner, close) = (service.clone(), CancellationToken::new());
-        let peer = Peer {
-            address: peer,
-            public_name: connection.public_name.clone(),
-            close: close.clone(),
-        };
-        let upstream = front::Upstream::default();
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(peer.clone());
-            request.extensions_mut().insert(upstream.clone());
-            inner.call(request)
-        });
-        let io = TokioIo::new(PrefaceTimeout::new(connection, HEAD_TIMEOUT));
-        let served = builder.serve_connection(io, service).into_owned();
-        let served = graceful.watch(served);
-        tokio::spawn(async move {
-            let served = close.run_until_cancelled(served).await;
-            if let Some(Err(error)) = served {
-                tracing::debug!(%error, "an API connection ended with an error");
-            }
-            drop(permit);
-        });
-    }
-    graceful.shutdown().await;
 }
 
 /// Builds a router for `operations` and `ui`. Any other path returns 404 with `not_found` as the

@@ -1,6 +1,7 @@
 //! Loops and operations that coordinate several of the lower layers.
 
 pub(crate) mod ca_rotation;
+pub(crate) mod changes;
 pub(crate) mod checkpoints;
 pub(crate) mod evaluation;
 pub(crate) mod feed;

@@ -17,6 +17,7 @@ use crate::access::sso::Sso;
 use crate::base::log_cap::AgentLogCaps;
 use crate::base::sync::ChangeSignal;
 use crate::control::ca_rotation::CaRotation;
+use crate::control::changes::Changes;
 use crate::control::requests::RequestHandler;
 use crate::control::revocation::Revocations;
 use crate::control::upgrades::UpgradeAdvisor;
@@ -177,6 +178,7 @@ pub(crate) struct Diagnostics {
 /// The services that act on verdicts and results.
 #[derive(Debug)]
 pub(crate) struct Features {
+    pub(crate) changes: Arc<Changes>,
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) deploys: Arc<Deploys>,
     pub(crate) slos: Arc<Slos>,

@@ -79,7 +79,7 @@ pub mod internal {
     pub use crate::transition::explanation::Weakness;
     pub use crate::transition::lateness::is_past_outage;
     pub use crate::transition::share::{recorded_share, without_share};
-    pub use crate::witness::fault_place::{Area, Sides, Site, current_place};
+    pub use crate::witness::fault_place::{Area, Sides, Site, current_place, transition_place};
 }
 
 #[doc(hidden)]

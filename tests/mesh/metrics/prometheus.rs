@@ -101,7 +101,12 @@ async fn prometheus_computes_the_same_latency_quantiles() {
     let name = "parallax_probe_duration_seconds";
     let growth = f64::exp2(f64::exp2(f64::from(-schema(&coordinator, name).await)));
     let bound = growth * 1.001 - 1.0;
-    for (q, field) in [(0.5, "p50_ms"), (0.95, "p95_ms"), (0.99, "p99_ms")] {
+    for (q, field) in [
+        (0.5, "p50_ms"),
+        (0.9, "p90_ms"),
+        (0.95, "p95_ms"),
+        (0.99, "p99_ms"),
+    ] {
         let query = format!("histogram_quantile({q}, {name}{{monitor=\"docs\"}})");
         let theirs = prometheus.until_value(&query, |_| true).await;
         let ours = latency[field].as_f64().unwrap() / 1e3;

@@ -102,7 +102,29 @@ async fn regional_verdict_gets_a_trace_from_each_side() {
         incident["failures"][0]["address"],
         target.address().ip().to_string()
     );
-    assert_eq!([&status["place"], &incident["place"]], ["region:eu"; 2]);
+    let listed = coordinator
+        .call("GET", "/api/v1/incidents", "")
+        .await
+        .json();
+    let noted = coordinator.call("POST", "/api/v1/incidents/1/notes", r#"{"text":"seen"}"#);
+    let (listed, noted) = (&listed["incidents"][0], noted.await.json());
+    let feed = coordinator
+        .call("GET", "/api/v1/changes?after=0", "")
+        .await
+        .json();
+    let change = feed["changes"].as_array().unwrap().last().unwrap();
+    for body in [
+        &status,
+        &last,
+        &incident,
+        listed,
+        &listed["members"][0],
+        &noted,
+        change,
+    ] {
+        assert_eq!(body["place"], "region:eu", "{body:#}");
+    }
+    assert_eq!(change["failing_regions"], json!(["eu"]));
     let place = "parallax_monitor_fault_place{monitor=\"docs\",place=\"region:eu\"}";
     assert_eq!(coordinator.metric(place).await, Some(1.0));
     let attached = "parallax_coordinator_traces_total{result=\"attached\"}";

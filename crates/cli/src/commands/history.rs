@@ -75,8 +75,12 @@ fn note(observed: &ObservedHistory) -> Option<String> {
     let history = &observed.history;
     if history.points.is_empty() {
         let regions = crate::table::join(&history.regions, ", ");
-        return (!regions.is_empty())
-            .then(|| format!("this period has results only from these regions: {regions}"));
+        if regions.is_empty() {
+            return observed.hint.as_deref().map(crate::table::prose);
+        }
+        return Some(format!(
+            "this period has results only from these regions: {regions}"
+        ));
     }
     Some(format!(
         "this period was {}",

@@ -106,16 +106,17 @@ pub(crate) struct ClientAddress(pub(crate) IpAddr);
 
 /// Counts a request towards a concurrency limit. Released when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub(crate) struct RequestPermit {
-    _permit: Arc<OwnedSemaphorePermit>,
-}
+pub(crate) struct RequestPermit(Arc<Mutex<Option<OwnedSemaphorePermit>>>);
 
 impl RequestPermit {
     fn try_acquire(semaphore: &Arc<Semaphore>) -> Option<Self> {
         let permit = Arc::clone(semaphore).try_acquire_owned().ok()?;
-        Some(Self {
-            _permit: Arc::new(permit),
-        })
+        Some(Self(Arc::new(Mutex::new(Some(permit)))))
+    }
+
+    /// Releases the permit early, for a request that now counts towards a limit of its own.
+    pub(crate) fn release(&self) {
+        self.0.lock().take();
     }
 }
 

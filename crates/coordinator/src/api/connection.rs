@@ -14,8 +14,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::control::changes::MAX_WAITING_READERS;
+
 /// Maximum number of connections from one source. It takes 64 sources to fill a listener.
 pub(super) const MAX_PER_SOURCE: usize = 256;
+/// Maximum number of connections in [`Pool::Readers`]. It leaves room to refuse further readers.
+const MAX_READER_CONNECTIONS: usize = 2 * MAX_WAITING_READERS;
+/// Maximum number of connections in [`Pool::Queued`].
+const MAX_QUEUED: usize = MAX_WAITING_READERS;
+/// How long a connection stays in [`Pool::Queued`] before it is closed.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The HTTP/2 connection preface (RFC 9113 §3.4). None of hyper's timeouts apply until it has
 /// distinguished this from an HTTP/1.1 request.
@@ -31,42 +40,100 @@ pub(super) struct Peer {
     pub(super) close: CancellationToken,
 }
 
-/// The number of open connections per source.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Connections(Arc<Mutex<BTreeMap<IpAddr, usize>>>);
+/// The limit towards which a connection counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pool {
+    Source(IpAddr),
+    /// The connections that read the feed of changes. They stay open for long, and would otherwise
+    /// use up the connections that other clients at their address need.
+    Readers,
+    /// The connections that wait in [`Connections::admit_soon`].
+    Queued,
+}
 
-/// Counts one connection towards its source's limit until it is dropped.
+/// The number of open connections in each pool.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Connections(Arc<Mutex<BTreeMap<Pool, usize>>>);
+
+/// Counts one connection towards a limit until it is dropped.
 #[derive(Debug)]
 pub(super) struct ConnectionPermit {
     connections: Connections,
     source: IpAddr,
+    pool: Mutex<Pool>,
 }
 
 impl Connections {
     /// Returns a permit for one more connection, or `None` if `source` is at [`MAX_PER_SOURCE`].
     pub(super) fn admit(&self, source: IpAddr) -> Option<ConnectionPermit> {
-        let mut open = self.0.lock();
-        let count = open.entry(source).or_default();
-        if *count >= MAX_PER_SOURCE {
-            return None;
-        }
-        *count += 1;
-        Some(ConnectionPermit {
+        self.permit(source, Pool::Source(source), MAX_PER_SOURCE)
+    }
+
+    /// Waits briefly for a permit after [`Self::admit`] has failed. When many readers connect at once,
+    /// as after a restart, they count towards their source until their requests have been read.
+    pub(super) async fn admit_soon(&self, source: IpAddr) -> Option<ConnectionPermit> {
+        let _queued = self.permit(source, Pool::Queued, MAX_QUEUED)?;
+        let admitted = async {
+            loop {
+                tokio::time::sleep(QUEUE_POLL_INTERVAL).await;
+                if let Some(permit) = self.admit(source) {
+                    return permit;
+                }
+            }
+        };
+        tokio::time::timeout(QUEUE_TIMEOUT, admitted).await.ok()
+    }
+
+    fn permit(&self, source: IpAddr, pool: Pool, limit: usize) -> Option<ConnectionPermit> {
+        self.try_add(pool, limit).then(|| ConnectionPermit {
             connections: self.clone(),
             source,
+            pool: Mutex::new(pool),
         })
+    }
+
+    fn try_add(&self, pool: Pool, limit: usize) -> bool {
+        let mut open = self.0.lock();
+        let count = open.entry(pool).or_default();
+        let has_room = *count < limit;
+        *count += usize::from(has_room);
+        has_room
+    }
+
+    fn remove(&self, pool: Pool) {
+        let mut open = self.0.lock();
+        if let Some(count) = open.get_mut(&pool) {
+            *count -= 1;
+            if *count == 0 {
+                open.remove(&pool);
+            }
+        }
+    }
+}
+
+impl ConnectionPermit {
+    /// Counts the connection among those of readers, unless there are too many.
+    pub(super) fn count_as_reader(&self) {
+        self.move_to(Pool::Readers, MAX_READER_CONNECTIONS);
+    }
+
+    /// Counts the connection towards its source again, even if that exceeds the source's limit.
+    pub(super) fn count_towards_source(&self) {
+        self.move_to(Pool::Source(self.source), usize::MAX);
+    }
+
+    fn move_to(&self, target: Pool, limit: usize) {
+        let mut pool = self.pool.lock();
+        if *pool != target && self.connections.try_add(target, limit) {
+            self.connections
+                .remove(std::mem::replace(&mut pool, target));
+        }
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut open = self.connections.0.lock();
-        if let Some(count) = open.get_mut(&self.source) {
-            *count -= 1;
-            if *count == 0 {
-                open.remove(&self.source);
-            }
-        }
+        self.connections.remove(*self.pool.get_mut());
     }
 }
 
@@ -195,5 +262,41 @@ mod tests {
             connections.0.lock().is_empty(),
             "all entries must be removed"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_above_the_limit_waits_for_an_earlier_one_to_become_a_reader() {
+        let connections = Connections::default();
+        let source = IpAddr::from([192, 0, 2, 1]);
+        let permits = Vec::from_iter(std::iter::from_fn(|| connections.admit(source)));
+        assert!(connections.admit_soon(source).await.is_none());
+
+        let (admitted, ()) = tokio::join!(connections.admit_soon(source), async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            permits[0].count_as_reader();
+        });
+        assert!(admitted.is_some());
+    }
+
+    #[test]
+    fn readers_leave_their_source_its_connections() {
+        let connections = Connections::default();
+        let source = IpAddr::from([192, 0, 2, 1]);
+        let reader = || {
+            let permit = connections.admit(source)?;
+            permit.count_as_reader();
+            Some(permit)
+        };
+
+        let mut permits = Vec::from_iter(std::iter::from_fn(reader));
+        assert_eq!(permits.len(), MAX_READER_CONNECTIONS + MAX_PER_SOURCE);
+
+        permits.pop();
+        assert!(connections.admit(source).is_some());
+        permits[0].count_towards_source();
+        assert!(connections.admit(source).is_none());
+
+        drop(permits);
+        assert!(connections.0.lock().is_empty());
     }
 }

@@ -152,7 +152,7 @@ pub(super) async fn show_gate(
     Id(id): Id,
     query: Result<Query, Problem>,
 ) -> Result<axum::Json<Gate>, Problem> {
-    let (id, wait) = (number("gate", &id)?, wait(&query?)?);
+    let (id, wait) = (number("gate", &id)?, query?.wait()?.min(MAX_WAIT));
     let deploys = &state.features.deploys;
     let gate = tokio::select! {
         gate = deploys.wait_for_gate(&key, id, wait) => gate,
@@ -211,11 +211,4 @@ fn filter(query: &Query) -> Result<RecordFilter, Problem> {
         after: query.after_number()?,
         limit: query.limit()?.unwrap_or(DEFAULT_LIMIT),
     })
-}
-
-/// Parses `wait`. A longer time is shortened, because the client polls again anyway.
-fn wait(query: &Query) -> Result<Duration, Problem> {
-    let fault = "must be a duration, as in ?wait=25s";
-    let wait = query.value("wait", |it| input::duration::parse(it).map_err(|_| fault))?;
-    Ok(wait.unwrap_or_default().min(MAX_WAIT))
 }

@@ -1,5 +1,6 @@
 //! The handlers that aggregate a monitor's past results.
 
+mod hint;
 mod params;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,11 +11,12 @@ use api_types::Time;
 use api_types::history::{
     History, HistoryCount, HistoryLatency, HistoryPhase, HistoryPoint, HistorySummary,
 };
-use api_types::internal::{ObservedHistory, ToolHistory};
+use api_types::internal::{AddedField, ObservedHistory, ToolHistory};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use model::MonitorId;
+use serde_json::{Value, json};
 use store::{DynStore, History as _, Store as _};
 use verdict::internal::AccessHistory;
 use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
@@ -77,7 +79,7 @@ pub(super) async fn history(
         step_seconds: query.step,
         points: points.collect(),
         total: summary(&aggregate.total, &aggregate.graded_total),
-        region: query.region,
+        region: query.region.clone(),
         regions: std::mem::take(&mut aggregate.regions),
         percentile_error: QUANTILE_ERROR,
     };
@@ -89,11 +91,27 @@ pub(super) async fn history(
         .observed(&monitor, period)
         .await
         .ok();
-    let history = ObservedHistory {
+    let mut body = json!(ObservedHistory {
+        hint: hint::missing_rollups(&query, &history),
         history,
         observed_percent,
-    };
-    Ok((Extension(Arc::new(aggregate)), axum::Json(history)).into_response())
+    });
+    add_p95(&mut body["total"], &aggregate.total);
+    for (index, rollup) in aggregate.points.values().enumerate() {
+        add_p95(&mut body["points"][index], rollup);
+    }
+    Ok((Extension(Arc::new(aggregate)), axum::Json(body)).into_response())
+}
+
+/// Adds the 95th percentiles to the JSON of a rollup's [`summary`].
+fn add_p95(summary: &mut Value, rollup: &Rollup) {
+    let p95_ms = |distribution: &Distribution| distribution.quantile(0.95).map(millis);
+    AddedField::P95.set(&mut summary["latency"], p95_ms(&rollup.duration));
+
+    let phases = summary["phases"].as_array_mut().into_iter().flatten();
+    for (phase, p95_ms) in phases.zip(rollup.phases.values().filter_map(p95_ms)) {
+        AddedField::P95.set(&mut phase["latency"], Some(p95_ms));
+    }
 }
 
 pub(super) async fn tool_latency(
@@ -241,8 +259,11 @@ pub(crate) fn summary(rollup: &Rollup) -> HistorySummary {
     clippy::cast_precision_loss,
     reason = "milliseconds are only for display"
 )]
+fn millis(us: u64) -> f64 {
+    us as f64 / 1000.0
+}
+
 fn latency(distribution: &Distribution) -> Option<HistoryLatency> {
-    let millis = |us: u64| us as f64 / 1000.0;
     Some(HistoryLatency {
         p50_ms: millis(distribution.quantile(0.5)?),
         p90_ms: millis(distribution.quantile(0.9)?),

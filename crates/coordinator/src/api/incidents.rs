@@ -5,9 +5,11 @@ use std::str::FromStr;
 
 use api_types::failures::{IncidentDetail, NewFalseAlarm};
 use api_types::incidents::{
-    IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
+    Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
-use api_types::status_pages::{ChangedIncident, NoteCorrection};
+use api_types::internal::set_incident_place;
+use api_types::status_pages::NoteCorrection;
+use assessment::internal::incident_place;
 use axum::Extension;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, Path, Request, State};
@@ -15,7 +17,9 @@ use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http_body::Body as _;
 use incident::internal::Author;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::Shared;
 use super::keys::{Actor, Caller, restricted_key};
@@ -71,7 +75,7 @@ pub(super) async fn list(
     State(state): Shared,
     Extension(caller): Extension<Caller>,
     query: Query,
-) -> Result<axum::Json<IncidentList>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let mut filter = filter(&query)?;
     match &filter.monitors {
         Some(monitors) => caller.require(monitors.iter().map(String::as_str))?,
@@ -94,11 +98,18 @@ pub(super) async fn list(
         .incidents
         .search(filter, &search, &is_visible)
         .await?;
-    Ok(axum::Json(IncidentList {
+    let list = IncidentList {
         as_of: telemetry::clock::wall().into(),
         incidents,
         next_after,
-    }))
+    };
+
+    let mut body = json!(list);
+    for (index, incident) in list.incidents.iter().enumerate() {
+        let place = incident_place(incident);
+        set_incident_place(&mut body["incidents"][index], place.as_deref());
+    }
+    Ok(axum::Json(body))
 }
 
 /// Returns an incident with its failures and deliveries.
@@ -106,7 +117,7 @@ pub(super) async fn show(
     State(state): Shared,
     Extension(caller): Extension<Caller>,
     Id(id): Id,
-) -> Result<axum::Json<IncidentDetail>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let (id, incidents) = (number(&id)?, &state.features.incidents);
     let is_visible = |name: &str| caller.allows(name);
     let found = incidents.get_with_facts(id, &is_visible).await?;
@@ -126,7 +137,14 @@ pub(super) async fn show(
     detail.false_alarm = incidents.false_alarm(&detail.incident).await?;
     let deploys = &state.features.deploys;
     detail.gitops = deploys.gitops_states(&detail.incident.monitors).await?;
-    Ok(axum::Json(detail))
+    Ok(with_place(&detail, &detail.incident))
+}
+
+/// Returns the JSON of `body`, which has the fields of `incident`, with the incident's place.
+pub(super) fn with_place(body: &impl Serialize, incident: &Incident) -> axum::Json<Value> {
+    let mut body = json!(body);
+    set_incident_place(&mut body, incident_place(incident).as_deref());
+    axum::Json(body)
 }
 
 /// Opens a manual incident or a drill.
@@ -150,7 +168,7 @@ pub(super) async fn acknowledge(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Action(action): Action<IncidentAction>,
-) -> Result<axum::Json<ChangedIncident>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
     let incident = incidents
@@ -165,7 +183,7 @@ pub(super) async fn note(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Json(note): Json<NewNote>,
-) -> Result<axum::Json<ChangedIncident>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, note.public);
     let incident = incidents.note(id, author(&caller, &actor), note).await?;
@@ -181,7 +199,7 @@ pub(super) async fn correct_note(
     Extension(Actor(actor)): Extension<Actor>,
     path: NotePath,
     Json(note): Json<NoteCorrection>,
-) -> Result<axum::Json<ChangedIncident>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     revise_note(&state, &caller, &actor, path, Some(&note.text)).await
 }
 
@@ -190,7 +208,7 @@ pub(super) async fn withdraw_note(
     Extension(caller): Extension<Caller>,
     Extension(Actor(actor)): Extension<Actor>,
     path: NotePath,
-) -> Result<axum::Json<ChangedIncident>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     revise_note(&state, &caller, &actor, path, None).await
 }
 
@@ -200,7 +218,7 @@ async fn revise_note(
     actor: &str,
     path: NotePath,
     text: Option<&str>,
-) -> Result<axum::Json<ChangedIncident>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let Path((id, note)) = path.map_err(|_| Problem::invalid_path())?;
     let id = authorise(state, caller, &id).await?;
     let number = note.parse().map_err(|_| ActionError::UnknownNote(id))?;
@@ -218,7 +236,7 @@ pub(super) async fn resolve(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Action(action): Action<IncidentResolution>,
-) -> Result<axum::Json<ChangedIncident>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
     let incident = incidents
@@ -233,7 +251,7 @@ pub(super) async fn mark_false_alarm(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Json(mark): Json<NewFalseAlarm>,
-) -> Result<axum::Json<IncidentDetail>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let number = authorise(&state, &caller, &id).await?;
     state
         .features
@@ -248,7 +266,7 @@ pub(super) async fn unmark_false_alarm(
     Extension(caller): Extension<Caller>,
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
-) -> Result<axum::Json<IncidentDetail>, Problem> {
+) -> Result<axum::Json<Value>, Problem> {
     let number = authorise(&state, &caller, &id).await?;
     state
         .features

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use http::StatusCode;
@@ -188,6 +189,15 @@ impl Query {
             let limit = text.parse().ok().filter(|limit| (1..=max).contains(limit));
             limit.ok_or_else(|| format!("must be between 1 and {max}, as in ?limit=100"))
         })
+    }
+
+    /// Returns `wait`, which is zero if it is absent.
+    pub(super) fn wait(&self) -> Result<Duration, Problem> {
+        let fault = "must be a duration, as in ?wait=25s";
+        let wait = self.value("wait", |text| {
+            input::duration::parse(text).map_err(|_| fault)
+        })?;
+        Ok(wait.unwrap_or_default())
     }
 
     /// Returns `after` for a list whose items have numbers.

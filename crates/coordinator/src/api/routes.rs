@@ -60,6 +60,7 @@ const DRY_RUN: &str =
 pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     let mut all = Vec::from(monitors::definitions());
     all.extend(monitors::states());
+    all.push(super::changes::operation());
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance::operations());

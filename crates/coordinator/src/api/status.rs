@@ -154,6 +154,7 @@ pub(super) async fn build(
     Ok(StatusDetail {
         status,
         phases: view.phases,
+        p90_ms: view.p90_ms,
         failing_share: view.share.map(failing_share),
         failed_probes,
         failed_checks,

@@ -88,7 +88,7 @@ pub(super) fn check_note(
     state: &AppState,
     incident: Incident,
     is_public: bool,
-) -> Json<ChangedIncident> {
+) -> Json<serde_json::Value> {
     let mut changed = ChangedIncident::from(incident);
     if is_public && let Some(cause) = why_unpublished(state, &changed.incident) {
         changed.warnings.push(FieldError {
@@ -96,7 +96,7 @@ pub(super) fn check_note(
             detail: format!("no status page shows this note, because {cause}"),
         });
     }
-    Json(changed)
+    super::incidents::with_place(&changed, &changed.incident)
 }
 
 fn why_unpublished(state: &AppState, incident: &Incident) -> Option<&'static str> {

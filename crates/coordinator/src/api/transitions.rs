@@ -1,17 +1,19 @@
 //! The handler that lists the changes of a monitor's verdict.
 
 use api_types::Time;
+use api_types::internal::AddedField;
 use api_types::status::TraceComparison;
 use api_types::transitions::{Evidence, EvidenceGroup, FailingVote, Transition, TransitionList};
 use axum::Json;
 use axum::extract::State;
+use serde_json::{Value, json};
 use store::Store as _;
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::{DEFAULT_LIMIT, Query};
 use super::{Shared, convert};
-use crate::control::transitions;
+use crate::control::transitions::Row;
 use crate::diagnostics::traceroute;
 
 /// Returns the last `limit` transitions of a monitor, oldest first.
@@ -19,40 +21,50 @@ pub(super) async fn list(
     State(state): Shared,
     Id(id): Id,
     query: Result<Query, Problem>,
-) -> Result<Json<TransitionList>, Problem> {
+) -> Result<Json<Value>, Problem> {
     let monitor = parse_id(&id)?;
     let known = state.store.monitor(&monitor).await?;
     known.ok_or_else(|| Problem::no_monitor(&id))?;
     let limit = query?.limit()?.unwrap_or(DEFAULT_LIMIT);
-    let mut recent = transitions::recent(&state.store, &monitor, limit).await?;
-    recent.reverse();
+    let stored = state.store.transitions(&monitor, limit).await?;
     let traces = traceroute::load(&state.store, &monitor).await?;
-    let transitions = recent.into_iter().map(|(seq, change)| {
-        let trace = traces
-            .iter()
-            .find(|it| it.belongs_to(&change))
-            .cloned()
-            .map(TraceComparison::from);
-        Transition {
-            seq,
-            at: Time::from_unix_ms(change.at),
-            since: Time::from_unix_ms(change.since),
-            verdict: change.verdict.into(),
-            previous: change.previous.into(),
-            scope: change.scope,
-            reason: change.reason,
-            flags: change.flags.into_iter().map(Into::into).collect(),
-            why: traceroute::annotate(change.why, trace.as_ref()),
-            page: change.page,
-            evidence: evidence(change.evidence),
-            trace,
-        }
-    });
-    Ok(Json(TransitionList {
+
+    let (mut transitions, mut places) = (Vec::new(), Vec::new());
+    for (seq, bytes) in stored.into_iter().rev() {
+        let Some(row) = Row::decode(&monitor, seq, &bytes) else {
+            continue;
+        };
+        let trace = traces.iter().find(|trace| trace.belongs_to(&row.change));
+        transitions.push(transition(seq, row.change, trace.cloned().map(Into::into)));
+        places.push(row.place);
+    }
+
+    let mut body = json!(TransitionList {
         monitor: id,
         as_of: telemetry::clock::wall().into(),
-        transitions: transitions.collect(),
-    }))
+        transitions,
+    });
+    for (index, place) in places.into_iter().enumerate() {
+        AddedField::PLACE.set(&mut body["transitions"][index], place);
+    }
+    Ok(Json(body))
+}
+
+fn transition(seq: u64, change: verdict::Transition, trace: Option<TraceComparison>) -> Transition {
+    Transition {
+        seq,
+        at: Time::from_unix_ms(change.at),
+        since: Time::from_unix_ms(change.since),
+        verdict: change.verdict.into(),
+        previous: change.previous.into(),
+        scope: change.scope,
+        reason: change.reason,
+        flags: change.flags.into_iter().map(Into::into).collect(),
+        why: traceroute::annotate(change.why, trace.as_ref()),
+        page: change.page,
+        evidence: evidence(change.evidence),
+        trace,
+    }
 }
 
 fn evidence(evidence: verdict::Evidence) -> Evidence {

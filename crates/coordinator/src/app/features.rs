@@ -13,6 +13,7 @@ use store::DynStore;
 
 use super::builder::Settings;
 use crate::base::tasks::TaskGroup;
+use crate::control::changes::{Changes, RETENTION_CONSUMER, Retention};
 use crate::control::feed::FeedConsumers;
 use crate::resources::Resources;
 use crate::state::{Agents, AppState, Clients, Evidence, Features, Monitors, Scheduling};
@@ -41,6 +42,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
     let status_pages = status_pages::build(parts, &incidents).await?;
     notifier.set_last_active(status_pages.gaps().last_tick());
     Ok(Features {
+        changes: Arc::new(Changes::new(parts.store.clone())),
         notifier,
         deploys,
         slos,
@@ -58,8 +60,10 @@ pub(super) async fn start_paging(
     tasks: &mut TaskGroup,
 ) -> anyhow::Result<()> {
     incidents::add_consumer(state, consumers)
+        .with_batches(RETENTION_CONSUMER, Retention(state.store.clone()))
         .start(&state.store, tasks)
         .await?;
+    tasks.spawn("changes", Arc::clone(&state.features.changes).follow());
     notifications::spawn(state, tasks);
     Ok(())
 }

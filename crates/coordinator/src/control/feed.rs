@@ -15,6 +15,7 @@ use store::{
 };
 use verdict::Transition;
 
+use super::changes::RETENTION_CONSUMER;
 use super::transitions::{self, RETRY_DELAY};
 use crate::base::retry::with_retries;
 use crate::base::tasks::TaskGroup;
@@ -50,8 +51,9 @@ pub struct FeedTransition {
 /// later. Any other error, or a panic, stops the coordinator.
 pub trait FeedConsumer: Send + 'static {
     /// The position after which the consumer starts when it has no stored cursor yet. The default
-    /// is the oldest transition in the feed. A consumer that must not act on old transitions, such
-    /// as one that sends notifications, uses `FeedPosition::MAX` to receive only new ones.
+    /// is the oldest transition that another consumer has not handled. A consumer that must not act
+    /// on old transitions, such as one that sends notifications, uses `FeedPosition::MAX` to receive
+    /// only new ones.
     const START_AFTER: FeedPosition = 0;
 
     /// Processes one transition, and returns the store writes that result from it, if any.
@@ -79,6 +81,9 @@ pub trait FeedConsumer: Send + 'static {
 /// at once and commits its own writes. It can therefore hold a lock across the commit, and needs
 /// only one commit for a burst.
 pub(crate) trait BatchConsumer: Send + 'static {
+    /// Whether it is an error if a full feed evicts entries that the consumer has not read.
+    const NEEDS_EVERY_ENTRY: bool = true;
+
     /// Adds the writes that result from `transitions` to `cursor`, makes one attempt to commit
     /// them, and returns the outcome. `has_gap` is set if other transitions were skipped.
     fn handle_batch(
@@ -124,6 +129,17 @@ impl FeedConsumers {
 
     /// Registers the consumers in the store and starts their tasks.
     pub(crate) async fn start(self, store: &DynStore, tasks: &mut TaskGroup) -> anyhow::Result<()> {
+        // A new consumer does not receive the entries that remain only for API clients.
+        let stored = store
+            .consumers()
+            .await
+            .context("reading the feed's consumers")?;
+        let cursors = stored.iter().filter(|(name, _)| name != RETENTION_CONSUMER);
+        let slowest = cursors
+            .map(|(_, position)| *position)
+            .min()
+            .unwrap_or_default();
+
         // The feed deletes entries that all registered consumers have passed, so every consumer
         // must be registered before the first one starts.
         let (mut names, mut registered) = (BTreeSet::new(), Vec::new());
@@ -132,7 +148,9 @@ impl FeedConsumers {
                 names.insert(name.clone()),
                 "two feed consumers are named `{name}`; give each a unique name"
             );
-            let position = store.register_consumer(&name, start_after).await;
+            let position = store
+                .register_consumer(&name, start_after.max(slowest))
+                .await;
             let position =
                 position.with_context(|| format!("registering feed consumer `{name}`"))?;
             let cursor = Cursor {
@@ -193,12 +211,15 @@ impl Cursor {
     }
 
     /// Delivers the next page of the feed as one batch.
-    async fn deliver_batch(&mut self, consumer: &mut impl BatchConsumer) -> Result<(), StoreError> {
+    async fn deliver_batch<C: BatchConsumer>(
+        &mut self,
+        consumer: &mut C,
+    ) -> Result<(), StoreError> {
         let page = self.store.feed(self.position, PAGE_SIZE).await?;
         let Some(to) = page.entries.last().map(|entry| entry.position) else {
             return Ok(());
         };
-        if page.missed_entries {
+        if page.missed_entries && C::NEEDS_EVERY_ENTRY {
             tracing::error!(consumer = %self.name, "a feed consumer fell too far behind and has missed transitions");
         }
         let count = page.entries.len();

@@ -27,30 +27,39 @@ const MAX_GROUP: usize = 256;
 
 /// The stored form of a transition.
 #[derive(Debug, Serialize, Deserialize)]
-struct Row {
+pub(crate) struct Row {
     version: u32,
-    change: Transition,
+    pub(crate) change: Transition,
+    /// The place of the fault. It is stored because it depends on where the agents were at the time.
+    /// Releases up to 0.7.0 do not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) place: Option<String>,
+}
+
+impl Row {
+    /// Decodes transition number `seq` of a monitor. Logs a warning and returns `None` if it is
+    /// invalid.
+    pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Self> {
+        let row = serde_json::from_slice(bytes).inspect_err(|error| {
+            tracing::warn!(%monitor, seq, %error, "skipping a stored transition that cannot be decoded");
+        });
+        row.ok()
+    }
 }
 
 /// Encodes a transition for the store.
-pub(super) fn encode(transition: &Transition) -> Result<Vec<u8>, StoreError> {
+pub(super) fn encode(transition: &Transition, place: Option<&str>) -> Result<Vec<u8>, StoreError> {
     let row = Row {
         version: 1,
         change: transition.clone(),
+        place: place.map(str::to_owned),
     };
     serde_json::to_vec(&row).map_err(StoreError::permanent)
 }
 
-/// Decodes transition number `seq` of a monitor. Logs a warning and returns `None` if it is
-/// invalid.
+/// Like [`Row::decode`], but returns only the transition.
 pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Transition> {
-    match serde_json::from_slice::<Row>(bytes) {
-        Ok(row) => Some(row.change),
-        Err(error) => {
-            tracing::warn!(%monitor, seq, %error, "skipping a stored transition that cannot be decoded");
-            None
-        }
-    }
+    Row::decode(monitor, seq, bytes).map(|row| row.change)
 }
 
 /// Returns up to `limit` transitions of a monitor with their numbers, newest first.
@@ -248,7 +257,7 @@ impl TransitionWriter {
                 fence: self.ledger.fence(monitor.shard()).unwrap_or_default(),
                 monitor: monitor.clone(),
                 expected: *unstored.previous_number.get_or_init(|| number),
-                row: encode(&unstored.transition)?,
+                row: encode(&unstored.transition, unstored.place.as_deref())?,
             });
         }
         // Only the shard's owner appends. A result of `false` therefore means that an earlier

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
-use assessment::internal::regional_sides;
+use assessment::internal::incident_place;
 use incident::internal::Topic;
 use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
@@ -30,7 +30,7 @@ impl Incidents {
     ) -> Result<IncidentDetail, StoreError> {
         let mut detail = IncidentDetail::from(incident);
         let incident = &detail.incident;
-        detail.place = regional_sides(incident).and_then(|it| it.label());
+        detail.place = incident_place(incident);
         if let Some(evidence) = &incident.evidence
             && let Some(member) = incident
                 .members

@@ -81,6 +81,9 @@ pub(crate) struct MonitorDetail {
     /// By region. Replicas up to release 0.4.0 do not send them.
     #[serde(default)]
     pub(crate) phases: BTreeMap<String, RegionPhases>,
+    /// By region. Replicas up to release 0.7.0 do not send them.
+    #[serde(default)]
+    pub(crate) p90_ms: BTreeMap<String, f64>,
     /// Empty in a brief detail. Replicas up to release 0.6.0 do not send it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) tool_latency: Vec<ToolLatency>,
@@ -180,6 +183,7 @@ impl MonitorDetail {
             as_twin: view.as_twin,
             failures: Vec::new(),
             phases: view.regions.iter().filter_map(phases).collect(),
+            p90_ms: view.regions.iter().filter_map(p90_ms).collect(),
             regions: view.regions.into_iter().map(region).collect(),
             verdict: view.verdict,
         };
@@ -323,14 +327,19 @@ fn millis(us: u64) -> f64 {
 
 fn phases(view: &RegionView) -> Option<(String, RegionPhases)> {
     let phases = view.percentiles?.phases_us.map(|us| {
-        let [p50_ms, p95_ms, p99_ms] = us?.map(millis);
+        let [p50_ms, p90_ms, p95_ms, p99_ms] = us?.map(millis);
         Some(PhasePercentiles {
             p50_ms,
+            p90_ms: Some(p90_ms),
             p95_ms,
             p99_ms,
         })
     });
     Some((view.name.clone(), phases.into()))
+}
+
+fn p90_ms(view: &RegionView) -> Option<(String, f64)> {
+    Some((view.name.clone(), millis(view.percentiles?.p90_us)))
 }
 
 fn latency(percentiles: Percentiles) -> Latency {

@@ -3,6 +3,8 @@
 mod continuations;
 
 use api_types::Time;
+use api_types::internal::set_incident_place;
+use assessment::internal::incident_place;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -106,6 +108,7 @@ pub(crate) fn body(notification: &Notification, context: &Context, state: &Chann
     let data = match event {
         Event::Incident { change, incident } => {
             let mut data = json!(incident);
+            set_incident_place(&mut data, incident_place(incident).as_deref());
             if !context.failures.is_empty() {
                 data["failures"] = json!(context.failures);
             }

@@ -124,9 +124,10 @@ fn a_new_baseline_is_not_called_a_recovery() {
 
 #[test]
 fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
-    for (failing, regions, expected) in [
+    for (failing, place, regions, expected) in [
         (
             "eu-aws us-aws",
+            "provider:aws",
             &["eu", "us"][..],
             [
                 "Failing from: aws (eu, us)\n",
@@ -136,6 +137,7 @@ fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
         ),
         (
             "us-vultr",
+            "agent:us-vultr",
             &["us"],
             [
                 "Failing from: agent us-vultr\n",
@@ -175,13 +177,14 @@ fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
             change: Change::Opened,
             incident,
         };
-        let message = Message::with(&Notification::new("id", 0, event), &context);
-        let text = String::from_iter(
-            message
-                .facts
-                .iter()
-                .map(|(label, text)| format!("{label}: {text}\n")),
-        );
+        let notification = Notification::new("id", 0, event);
+        let state = crate::ChannelState::default();
+        let body = crate::channels::webhook::body(&notification, &context, &state);
+        assert!(body.contains(&format!(r#""place":"{place}""#)), "{body}");
+
+        let message = Message::with(&notification, &context);
+        let facts = message.facts.iter();
+        let text = String::from_iter(facts.map(|(label, text)| format!("{label}: {text}\n")));
         for part in expected
             .into_iter()
             .chain(["Address: 192.0.2.7", "Phase: TCP", "Trace: hop 2"])

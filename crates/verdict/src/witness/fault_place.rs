@@ -6,10 +6,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use model::verdict::Verdict;
+
 use super::{Panel, Set};
 use crate::current::is_partial;
-use crate::labels::RuleId;
-use crate::{Evaluator, Evidence};
+use crate::labels::{RuleId, is_path_finding};
+use crate::{Evaluator, Evidence, Transition};
 
 /// An agent and its location.
 #[derive(Debug, Clone, Copy)]
@@ -178,11 +180,33 @@ impl<'a> Sides<'a> {
 #[must_use]
 pub fn current_place(evaluator: &Evaluator) -> Option<String> {
     let current = evaluator.standing();
-    if current.evidence.is_by(RuleId::BadAddress) {
+    let has_scope = current.scope.is_some();
+    place(current.verdict, has_scope, &current.evidence, evaluator)
+}
+
+/// Like [`current_place`], for a transition that `evaluator` has just made.
+#[must_use]
+pub fn transition_place(evaluator: &Evaluator, transition: &Transition) -> Option<String> {
+    let has_scope = transition.scope.is_some();
+    place(
+        transition.verdict,
+        has_scope,
+        &transition.evidence,
+        evaluator,
+    )
+}
+
+fn place(
+    verdict: Verdict,
+    has_scope: bool,
+    evidence: &Evidence,
+    evaluator: &Evaluator,
+) -> Option<String> {
+    let is_local = is_partial(verdict) || is_path_finding(evidence) && has_scope;
+    if !is_local || evidence.is_by(RuleId::BadAddress) {
         return None;
     }
-    (is_partial(current.verdict) || current.is_about_paths() && current.scope.is_some())
-        .then(|| Sides::of(&current.evidence, evaluator.panel()).label())?
+    Sides::of(evidence, evaluator.panel()).label()
 }
 
 #[cfg(test)]

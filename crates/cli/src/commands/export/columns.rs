@@ -64,6 +64,7 @@ const ROLLUPS: &str = "message rollups {
     optional double max_ms;
     optional double mean_ms;
     optional int64 samples;
+    optional double p95_ms;
   }
   optional group phases (LIST) { repeated group list { optional group element {
     optional binary step (UTF8);
@@ -75,6 +76,7 @@ const ROLLUPS: &str = "message rollups {
       optional double max_ms;
       optional double mean_ms;
       optional int64 samples;
+      optional double p95_ms;
     }
   } } }
 }";

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use api_types::internal::AddedField;
 use schemars::Schema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::transform::transform_subschemas;
@@ -56,6 +57,14 @@ impl Schemas {
 
     pub(super) fn into_components(mut self) -> Map<String, Value> {
         let mut components = self.responses.take_definitions(true);
+        for field in AddedField::ALL {
+            for name in field.schemas {
+                if let Some(schema) = components.get_mut(*name) {
+                    schema["properties"][field.name] = field.schema();
+                }
+            }
+        }
+
         let extended = extended(&components);
         for (name, schema) in &mut components {
             if let Ok(schema) = <&mut Schema>::try_from(schema)

@@ -18,12 +18,13 @@ fn audits_every_change_except_on_demand_probes() {
 }
 
 #[test]
-fn only_requests_that_wait_for_another_server_have_a_longer_timeout() {
+fn only_requests_that_wait_for_a_change_or_another_server_have_a_longer_timeout() {
     let operations = operations(false).into_iter();
     let longer = operations.filter(|operation| operation.policy.timeout > DEFAULT_TIMEOUT);
     assert_eq!(
         Vec::from_iter(longer.map(|it| it.id)),
         [
+            "listChanges",
             "runProbe",
             "runMonitorProbe",
             "tryMonitorEdit",

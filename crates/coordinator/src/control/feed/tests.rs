@@ -122,7 +122,7 @@ impl Fixture {
             evidence: verdict::transition::Evidence::default(),
         };
         for _ in 0..count {
-            let row = transitions::encode(&transition).unwrap();
+            let row = transitions::encode(&transition, None).unwrap();
             self.append_row(row).await;
         }
     }

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use verdict::Transition;
+use verdict::internal::transition_place;
 
 use super::{MonitorStates, State};
 
@@ -29,6 +30,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct UnstoredTransition {
     pub(crate) monitor: String,
     pub(crate) transition: Transition,
+    /// The place of the fault, if it affects only some agents.
+    pub(crate) place: Option<String>,
     /// Number of the monitor's previous transition, set by the first attempt to store this one.
     /// Retries reuse it, so that they cannot store the transition twice.
     pub(crate) previous_number: OnceLock<u64>,
@@ -85,9 +88,12 @@ impl MonitorStates {
         let (monitor, mut transition) = state.transitions.pop_front()?;
         state.append_twin_explanation(&monitor, &mut transition);
         self.clock.export_transition(&mut transition);
+        let entry = state.monitors.get(monitor.as_str());
+        let place = entry.and_then(|entry| transition_place(&entry.evaluator, &transition));
         state.unstored.push_back(Arc::new(UnstoredTransition {
             monitor: monitor.clone(),
             transition: transition.clone(),
+            place,
             previous_number: OnceLock::new(),
             first_attempt: OnceLock::new(),
         }));

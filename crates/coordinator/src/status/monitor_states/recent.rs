@@ -21,13 +21,14 @@ const SIGNIFICANT_BITS: u32 = 10;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Percentiles {
     pub(crate) p50_us: u64,
+    pub(crate) p90_us: u64,
     pub(crate) p95_us: u64,
     pub(crate) p99_us: u64,
     pub(crate) samples: u64,
     /// The period that the samples cover.
     pub(crate) window: Duration,
-    /// The same three percentiles of each phase.
-    pub(crate) phases_us: ByPhase<[u64; 3]>,
+    /// The same four percentiles of each phase.
+    pub(crate) phases_us: ByPhase<[u64; 4]>,
 }
 
 /// What a gauge reports about the duration of a phase.
@@ -133,13 +134,14 @@ impl Recent {
         let age = |it: &Sample| (now + it.age(newest)).saturating_duration_since(start);
         let first = self.samples.partition_point(|it| age(it) > WINDOW);
         let quantiles = |all: &Fold| {
-            let [p50, p95, p99] = [0.5, 0.95, 0.99].map(|rank| all.quantile(rank));
-            Some([p50?, p95?, p99?])
+            let [p50, p90, p95, p99] = [0.5, 0.9, 0.95, 0.99].map(|rank| all.quantile(rank));
+            Some([p50?, p90?, p95?, p99?])
         };
         let total = self.histogram(first, |it| Some(it.total));
-        let [p50_us, p95_us, p99_us] = quantiles(&total)?;
+        let [p50_us, p90_us, p95_us, p99_us] = quantiles(&total)?;
         Some(Percentiles {
             p50_us,
+            p90_us,
             p95_us,
             p99_us,
             samples: total.count(),
@@ -193,7 +195,7 @@ mod tests {
         assert_eq!(hour.samples, 120);
         assert_eq!(
             hour.phases_us,
-            [None, Some([70, 97, 100]), None, None, Some([1; 3])]
+            [None, Some([70, 94, 97, 100]), None, None, Some([1; 4])]
         );
         assert_eq!(
             recent.phases(PhaseStatistic::Median),
@@ -249,6 +251,7 @@ mod tests {
             current().for_each(|(_, fold)| all.merge(fold));
             let expected = current().next().map(|(oldest, _)| Percentiles {
                 p50_us: all.quantile(0.5).unwrap(),
+                p90_us: all.quantile(0.9).unwrap(),
                 p95_us: all.quantile(0.95).unwrap(),
                 p99_us: all.quantile(0.99).unwrap(),
                 samples: all.count(),

@@ -72,6 +72,7 @@ pub(in crate::tests) fn phases(
             let p50_ms = ms * f64::from(index);
             (p50_ms > 0.0).then_some(PhasePercentiles {
                 p50_ms,
+                p90_ms: None,
                 p95_ms: p50_ms * 1.5,
                 p99_ms: p50_ms * 2.0,
             })

@@ -1,0 +1,73 @@
+//! The response fields that are added to the JSON of released types, which cannot grow.
+
+use serde_json::{Value, json};
+
+/// An optional field that a schema of the API has in addition to those of its Rust type.
+#[derive(Debug, Clone, Copy)]
+pub struct AddedField {
+    /// The names of the schemas that have the field.
+    pub schemas: &'static [&'static str],
+    /// The field's name.
+    pub name: &'static str,
+    /// Its type in JSON Schema.
+    pub json_type: &'static str,
+    /// Its description in the OpenAPI document.
+    pub description: &'static str,
+}
+
+impl AddedField {
+    /// Where a fault is.
+    pub const PLACE: Self = Self {
+        schemas: &[
+            "Transition",
+            "Incident",
+            "ChangedIncident",
+            "IncidentMember",
+        ],
+        name: "place",
+        json_type: "string",
+        description: "The smallest place that has the affected agents and none that succeeds, such \
+            as `region:eu`, `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent \
+            unless only some agents are affected.",
+    };
+    /// The 90th percentile in a status.
+    pub const P90: Self = Self {
+        schemas: &["Latency"],
+        name: "p90_ms",
+        json_type: "number",
+        description: "90th percentile, in milliseconds.",
+    };
+    /// The 95th percentile in history.
+    pub const P95: Self = Self {
+        schemas: &["HistoryLatency"],
+        name: "p95_ms",
+        json_type: "number",
+        description: "95th percentile, in milliseconds.",
+    };
+    /// All added fields.
+    pub const ALL: [Self; 3] = [Self::PLACE, Self::P90, Self::P95];
+
+    /// Sets the field in `object`. Does nothing if there is no value, or if `object` is null.
+    pub fn set(self, object: &mut Value, value: Option<impl Into<Value>>) {
+        if let (Value::Object(fields), Some(value)) = (object, value) {
+            fields.insert(self.name.to_owned(), value.into());
+        }
+    }
+
+    /// Returns the field's JSON Schema.
+    #[must_use]
+    pub fn schema(self) -> Value {
+        json!({ "description": self.description, "type": self.json_type })
+    }
+}
+
+/// Sets `place` in the JSON of an incident, and in each member that has the incident's scope.
+pub fn set_incident_place(incident: &mut Value, place: Option<&str>) {
+    AddedField::PLACE.set(incident, place);
+
+    let scope = incident["scope"].clone();
+    let members = incident["members"].as_array_mut().into_iter().flatten();
+    for member in members.filter(|member| member["scope"] == scope) {
+        AddedField::PLACE.set(member, place);
+    }
+}
