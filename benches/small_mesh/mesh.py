@@ -5,10 +5,12 @@ import os
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 import urllib.request
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -69,10 +71,40 @@ class Mesh(ExitStack):
         address = free_address()
         return self.start("parallax-testbed", "serve", "dual", "--listen", address), f"http://{address}/mcp"
 
+    def key(self) -> str:
+        return (self.folder / "data/admin.key").read_text().strip()
+
     def call(self, method: str, path: str, body: object = None) -> Any:
-        key = (self.folder / "data/admin.key").read_text().strip()
-        headers = {"authorization": f"Bearer {key}", "content-type": "application/json"}
+        headers = {"authorization": f"Bearer {self.key()}", "content-type": "application/json"}
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(f"http://{self.http}/api/v1/{path}", data, headers, method=method)
         with urllib.request.urlopen(request) as response:
-            return json.load(response)
+            return json.loads(response.read() or "null")
+
+
+class Pager:
+    """A webhook channel of a mesh that has the monitor `m0`."""
+
+    def __init__(self, mesh: Mesh) -> None:
+        self.mesh = mesh
+        self.paged = paged = threading.Event()
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                if b'"incident.opened"' in self.rfile.read(int(self.headers["content-length"])):
+                    paged.set()
+                self.send_response_only(204)
+                self.end_headers()
+
+        server = HTTPServer(("127.0.0.1", 0), Handler)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        mesh.call("PUT", "channels/pager", {"type": "webhook", "url": f"http://127.0.0.1:{server.server_port}"})
+
+    def page_seconds(self) -> float:
+        """Returns the time from opening a critical incident to its arrival at the webhook."""
+        time.sleep(1.5)
+        self.paged.clear()
+        began = time.monotonic()
+        self.mesh.call("POST", "incidents", {"title": "Benchmark", "monitors": ["m0"]})
+        assert self.paged.wait(60)
+        return time.monotonic() - began

@@ -10,25 +10,13 @@ import datetime
 import secrets
 import statistics
 import sys
-import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
-from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from mesh import Mesh, Process, cpu_seconds
+from mesh import Mesh, Pager, Process, cpu_seconds
 
 OPTIONS = "--secrets-key-file=secrets.key", "--key-requests-per-minute=100000"
 LAST_MONTH = datetime.datetime.now(datetime.UTC).replace(day=1) - datetime.timedelta(days=1)
 READERS = 4
-paged = threading.Event()
-
-
-class Pager(BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        if b'"incident.opened"' in self.rfile.read(int(self.headers["content-length"])):
-            paged.set()
-        self.send_response_only(204)
-        self.end_headers()
 
 
 def start(mesh: Mesh, monitors: int) -> Process:
@@ -60,25 +48,13 @@ def report_cpu_seconds(mesh: Mesh, coordinator: Process) -> float:
     return cpu_seconds(coordinator) - before
 
 
-def page_seconds(mesh: Mesh) -> float:
-    """Returns the time from opening a critical incident to its arrival at the webhook."""
-    time.sleep(1.5)
-    paged.clear()
-    began = time.monotonic()
-    mesh.call("POST", "incidents", {"title": "Benchmark", "monitors": ["m0"]})
-    assert paged.wait(60)
-    return time.monotonic() - began
-
-
 def compare_pages(mesh: Mesh) -> None:
-    pager = HTTPServer(("127.0.0.1", 0), Pager)
-    threading.Thread(target=pager.serve_forever, daemon=True).start()
-    mesh.call("PUT", "channels/pager", {"type": "webhook", "url": f"http://127.0.0.1:{pager.server_port}"})
-    idle = statistics.median(page_seconds(mesh) for _ in range(5))
+    pager = Pager(mesh)
+    idle = statistics.median(pager.page_seconds() for _ in range(5))
 
     with ThreadPoolExecutor(READERS) as pool:
         reports = [pool.submit(report, mesh) for _ in range(1000)]
-        busy = statistics.median(page_seconds(mesh) for _ in range(5))
+        busy = statistics.median(pager.page_seconds() for _ in range(5))
         assert not reports[-1].done()
         pool.shutdown(cancel_futures=True)
     print(f"a page takes {idle:.3f} s, and {busy:.3f} s during {READERS} reports")
