@@ -21,6 +21,7 @@ pub struct ChangeList {
 
 /// A change of a monitor's verdict, or of the details of its fault.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "VerdictChange")]
 pub struct Change {
     /// Name of the monitor. It may have been deleted since.
     pub monitor: String,

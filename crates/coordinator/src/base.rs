@@ -1,5 +1,6 @@
 //! Small utilities that every other layer may use.
 
+pub(crate) mod burst_queue;
 pub(crate) mod client_addr;
 pub(crate) mod clock;
 pub(crate) mod external_url;

@@ -20,11 +20,6 @@ use crate::control::changes::MAX_WAITING_READERS;
 pub(super) const MAX_PER_SOURCE: usize = 256;
 /// Maximum number of connections in [`Pool::Readers`]. It leaves room to refuse further readers.
 const MAX_READER_CONNECTIONS: usize = 2 * MAX_WAITING_READERS;
-/// Maximum number of connections in [`Pool::Queued`].
-const MAX_QUEUED: usize = MAX_WAITING_READERS;
-/// How long a connection stays in [`Pool::Queued`] before it is closed.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
-const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The HTTP/2 connection preface (RFC 9113 §3.4). None of hyper's timeouts apply until it has
 /// distinguished this from an HTTP/1.1 request.
@@ -47,8 +42,6 @@ enum Pool {
     /// The connections that read the feed of changes. They stay open for long, and would otherwise
     /// use up the connections that other clients at their address need.
     Readers,
-    /// The connections that wait in [`Connections::admit_soon`].
-    Queued,
 }
 
 /// The number of open connections in each pool.
@@ -66,30 +59,13 @@ pub(super) struct ConnectionPermit {
 impl Connections {
     /// Returns a permit for one more connection, or `None` if `source` is at [`MAX_PER_SOURCE`].
     pub(super) fn admit(&self, source: IpAddr) -> Option<ConnectionPermit> {
-        self.permit(source, Pool::Source(source), MAX_PER_SOURCE)
-    }
-
-    /// Waits briefly for a permit after [`Self::admit`] has failed. When many readers connect at once,
-    /// as after a restart, they count towards their source until their requests have been read.
-    pub(super) async fn admit_soon(&self, source: IpAddr) -> Option<ConnectionPermit> {
-        let _queued = self.permit(source, Pool::Queued, MAX_QUEUED)?;
-        let admitted = async {
-            loop {
-                tokio::time::sleep(QUEUE_POLL_INTERVAL).await;
-                if let Some(permit) = self.admit(source) {
-                    return permit;
-                }
-            }
-        };
-        tokio::time::timeout(QUEUE_TIMEOUT, admitted).await.ok()
-    }
-
-    fn permit(&self, source: IpAddr, pool: Pool, limit: usize) -> Option<ConnectionPermit> {
-        self.try_add(pool, limit).then(|| ConnectionPermit {
-            connections: self.clone(),
-            source,
-            pool: Mutex::new(pool),
-        })
+        let pool = Pool::Source(source);
+        self.try_add(pool, MAX_PER_SOURCE)
+            .then(|| ConnectionPermit {
+                connections: self.clone(),
+                source,
+                pool: Mutex::new(pool),
+            })
     }
 
     fn try_add(&self, pool: Pool, limit: usize) -> bool {
@@ -262,20 +238,6 @@ mod tests {
             connections.0.lock().is_empty(),
             "all entries must be removed"
         );
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_connection_above_the_limit_waits_for_an_earlier_one_to_become_a_reader() {
-        let connections = Connections::default();
-        let source = IpAddr::from([192, 0, 2, 1]);
-        let permits = Vec::from_iter(std::iter::from_fn(|| connections.admit(source)));
-        assert!(connections.admit_soon(source).await.is_none());
-
-        let (admitted, ()) = tokio::join!(connections.admit_soon(source), async {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            permits[0].count_as_reader();
-        });
-        assert!(admitted.is_some());
     }
 
     #[test]

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::connection::{ConnectionPermit, Connections, Peer, PrefaceTimeout};
 use super::{changes, front};
 use crate::access::callers::{Access, ShedReason};
+use crate::base::burst_queue::BurstQueue;
 use crate::base::client_addr::rate_limit_key;
 use crate::identity::tls::Accepted;
 
@@ -46,6 +47,7 @@ pub(super) async fn serve_listener(
         service: TowerToHyperService::new(router),
         builder: builder(),
         connections: Connections::default(),
+        burst: BurstQueue::default(),
     });
     let graceful = GracefulShutdown::new();
     loop {
@@ -86,6 +88,7 @@ struct Listener {
     service: TowerToHyperService<Router>,
     builder: auto::Builder<TokioExecutor>,
     connections: Connections,
+    burst: BurstQueue,
 }
 
 impl Listener {
@@ -98,7 +101,8 @@ impl Listener {
         let address = connection.address().ip();
         // A trusted proxy connects on behalf of all clients, so it is exempt from the limit.
         if permit.is_none() && !self.access.is_proxy(address) {
-            permit = self.connections.admit_soon(rate_limit_key(address)).await;
+            let admit = || self.connections.admit(rate_limit_key(address));
+            permit = self.burst.wait(admit).await;
             if permit.is_none() {
                 self.access.record_shed(ShedReason::Connections);
                 return;

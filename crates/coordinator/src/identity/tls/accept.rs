@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::handshakes::{HandshakePermit, Handshakes};
 use super::permits::{Client, ConnectionPermit, ConnectionPermits};
 use super::{Accepted, AgentCertificate, Peer, Streams, Tcp};
+use crate::base::burst_queue::BurstQueue;
 use crate::base::client_addr::rate_limit_key;
 use crate::base::log_cap::LogCap;
 use crate::base::public_names::PublicNames;
@@ -110,6 +111,7 @@ pub(crate) struct Listener {
     service: Service,
     by_name: Option<NamedServices>,
     handshakes: Handshakes,
+    burst: BurstQueue,
     /// These connect for many clients, so their handshakes have no limit per source.
     pub(crate) trusted_proxies: Vec<IpNet>,
     /// Rate-limits the log lines about rejected client certificates.
@@ -132,6 +134,7 @@ impl Listener {
             service,
             by_name: None,
             handshakes: Handshakes::default(),
+            burst: BurstQueue::default(),
             trusted_proxies: Vec::new(),
             rejection_log: LogCap::default(),
             limit_log: LogCap::default(),
@@ -186,7 +189,11 @@ impl Listener {
         {
             self.handshakes.acquire_within(ip, usize::MAX)
         } else {
-            self.handshakes.try_acquire(rate_limit_key(ip))
+            let try_acquire = || self.handshakes.try_acquire(rate_limit_key(ip));
+            match try_acquire() {
+                Some(permit) => Some(permit),
+                None => self.burst.wait(try_acquire).await,
+            }
         };
         let Some(permit) = permit else {
             tracing::debug!(%address, "too many concurrent handshakes from this address");
