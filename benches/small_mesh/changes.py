@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from mesh import Mesh, Pager, Process, cpu_seconds
 
-CHANGES = 40
+CHANGES = 15
 
 
 @dataclass
@@ -43,8 +43,8 @@ class Readers:
             page = json.loads(await responses.readexactly(length))
 
             cursor = page["next_cursor"]
-            for change in page["changes"]:
-                self.delays.append(time.time() - datetime.datetime.fromisoformat(change["at"]).timestamp())
+            times = [change["at"] for change in page["changes"] if change["verdict"] == "maintenance"]
+            self.delays.extend(time.time() - datetime.datetime.fromisoformat(at).timestamp() for at in times)
 
 
 def status_seconds(mesh: Mesh) -> float:
@@ -53,23 +53,27 @@ def status_seconds(mesh: Mesh) -> float:
     return time.monotonic() - began
 
 
-def change_verdict(mesh: Mesh, number: int) -> None:
-    if number % 2 == 0:
-        mesh.call("PUT", "monitors/changing/maintenance", {"for": "1h"})
-    else:
-        mesh.call("DELETE", "monitors/changing/maintenance")
+def add_monitor(mesh: Mesh, name: str) -> None:
+    mesh.call("PUT", f"monitors/{name}", {"url": f"https://{name}.invalid/mcp"})
 
 
 async def measure(mesh: Mesh, coordinator: Process, pager: Pager, readers: Readers) -> None:
     count = len(readers.tasks)
+    names = [f"changing-{number}" for number in range(CHANGES)]
+    for name in names:
+        await asyncio.to_thread(add_monitor, mesh, name)
+
     readers.delays.clear()
     before = cpu_seconds(coordinator)
-    for number in range(CHANGES):
-        await asyncio.to_thread(change_verdict, mesh, number)
-        await asyncio.sleep(1)
+    for name in names:
+        await asyncio.to_thread(mesh.call, "PUT", f"monitors/{name}/maintenance", {"for": "1h"})
+        # Maintenance takes effect within a second, so each change has its own response.
+        await asyncio.sleep(2)
     cpu_ms = (cpu_seconds(coordinator) - before) * 1000 / CHANGES
-    assert len(readers.delays) == count * CHANGES
+    assert len(readers.delays) == count * CHANGES, f"{len(readers.delays)} changes arrived"
     delay_ms = max(readers.delays, default=0) * 1000
+    for name in names:
+        await asyncio.to_thread(mesh.call, "DELETE", f"monitors/{name}")
 
     status = statistics.median([await asyncio.to_thread(status_seconds, mesh) for _ in range(200)])
     page = statistics.median([await asyncio.to_thread(pager.page_seconds) for _ in range(9)])
@@ -83,8 +87,7 @@ async def measure(mesh: Mesh, coordinator: Process, pager: Pager, readers: Reade
 async def main() -> None:
     with Mesh(sys.argv[1]) as mesh:
         coordinator = mesh.coordinator("--key-requests-per-minute=1000000")
-        for name in "m0", "changing":
-            mesh.call("PUT", f"monitors/{name}", {"url": f"https://{name}.invalid/mcp"})
+        add_monitor(mesh, "m0")
         pager, readers = Pager(mesh), Readers(mesh)
 
         for count in 0, 250, 500, 1000:
