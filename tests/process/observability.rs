@@ -7,6 +7,7 @@
     reason = "a test fails if its setup fails, and a skipped test prints its reason"
 )]
 
+mod cloud;
 mod dashboards;
 mod failures;
 mod grafana;
@@ -15,6 +16,8 @@ mod mesh;
 mod prometheus;
 mod queries;
 mod rules;
+mod tls_site;
+mod tls_tail;
 
 use std::path::{Path, PathBuf};
 
