@@ -49,6 +49,39 @@ variable "ssh_key_name" {
   default     = "parallax"
 }
 
+# A region is a metropolitan area, so change it together with a location. Hosts in one area share a region
+# even if their providers differ. A size, like the system image, applies only to a new host. To apply it
+# to an existing one, pass the host to `terraform apply -replace`.
+variable "hetzner" {
+  description = "Hetzner's names for the host's size and location, and the agent's region in Parallax"
+  type = object({
+    size     = optional(string, "cx23")
+    location = optional(string, "fsn1")
+    region   = optional(string, "eu-central")
+  })
+  default = {}
+}
+
+variable "digitalocean" {
+  description = "DigitalOcean's names for the host's size and location, and the agent's region in Parallax"
+  type = object({
+    size     = optional(string, "s-1vcpu-512mb-10gb")
+    location = optional(string, "nyc3")
+    region   = optional(string, "us-east")
+  })
+  default = {}
+}
+
+variable "vultr" {
+  description = "Vultr's names for the host's size and location, and the agent's region in Parallax"
+  type = object({
+    size     = optional(string, "vc2-1c-1gb")
+    location = optional(string, "nrt")
+    region   = optional(string, "ap-northeast")
+  })
+  default = {}
+}
+
 # Hetzner and DigitalOcean reject a key that the account already has, so an existing one is reused.
 data "hcloud_ssh_keys" "account" {}
 
@@ -78,21 +111,20 @@ locals {
     sha256_arm64 = var.sha256.arm64
   })
 
-  # A region is a metropolitan area. Hosts in one area share a region even if their providers differ.
   agents = {
-    hetzner-fsn1 = {
+    "hetzner-${var.hetzner.location}" = {
       host     = hcloud_server.agent.ipv4_address
-      region   = "eu-central"
+      region   = var.hetzner.region
       provider = "hetzner"
     }
-    digitalocean-nyc3 = {
+    "digitalocean-${var.digitalocean.location}" = {
       host     = digitalocean_droplet.agent.ipv4_address
-      region   = "us-east"
+      region   = var.digitalocean.region
       provider = "digitalocean"
     }
-    vultr-nrt = {
+    "vultr-${var.vultr.location}" = {
       host     = vultr_instance.agent.main_ip
-      region   = "ap-northeast"
+      region   = var.vultr.region
       provider = "vultr"
     }
   }
@@ -106,11 +138,15 @@ resource "hcloud_ssh_key" "agent" {
 
 resource "hcloud_server" "agent" {
   name        = "parallax-agent"
-  image       = "debian-12"
-  location    = "fsn1"
-  server_type = "cax11"
+  image       = "debian-13"
+  location    = var.hetzner.location
+  server_type = var.hetzner.size
   ssh_keys    = concat(local.existing_ssh_keys.hetzner, hcloud_ssh_key.agent[*].id)
   user_data   = local.user_data
+
+  lifecycle {
+    ignore_changes = [image, server_type]
+  }
 }
 
 resource "digitalocean_ssh_key" "agent" {
@@ -121,17 +157,21 @@ resource "digitalocean_ssh_key" "agent" {
 
 resource "digitalocean_droplet" "agent" {
   name      = "parallax-agent"
-  image     = "debian-12-x64"
-  region    = "nyc3"
-  size      = "s-1vcpu-512mb-10gb"
+  image     = "debian-13-x64"
+  region    = var.digitalocean.location
+  size      = var.digitalocean.size
   ssh_keys  = concat(local.existing_ssh_keys.digitalocean, digitalocean_ssh_key.agent[*].id)
   user_data = local.user_data
+
+  lifecycle {
+    ignore_changes = [image, size]
+  }
 }
 
 data "vultr_os" "debian" {
   filter {
     name   = "name"
-    values = ["Debian 12 x64 (bookworm)"]
+    values = ["Debian 13 x64 (trixie)"]
   }
 }
 
@@ -143,10 +183,14 @@ resource "vultr_ssh_key" "agent" {
 resource "vultr_instance" "agent" {
   label       = "parallax-agent"
   os_id       = data.vultr_os.debian.id
-  region      = "nrt"
-  plan        = "vc2-1c-1gb"
+  region      = var.vultr.location
+  plan        = var.vultr.size
   ssh_key_ids = [vultr_ssh_key.agent.id]
   user_data   = local.user_data
+
+  lifecycle {
+    ignore_changes = [os_id, plan]
+  }
 }
 
 # Each host receives its token once, over SSH, so tokens never appear in the state or the plan.
