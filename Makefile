@@ -401,12 +401,13 @@ packages:
 	@$(BUILD_BUNDLED)
 	@tests/packages/packages.sh $(BUNDLED_BIN)
 
-# The first part of `packages`: installs them and enrols an agent. The unity build is static too, and
-# saves half an hour.
+# The first part of `packages`: installs them and enrols an agent, on Debian 12 and 13. The unity build
+# is static too, and saves half an hour.
 installs:
 	@scripts/prepare.sh $(PACKAGE_TOOLS)
 	@$(MAKE_UNITY) build
-	@tests/packages/packages.sh $(TARGET_DIR)/unity/$(PROFILE) quick
+	@DEBIAN_SUITE=bookworm tests/packages/packages.sh $(TARGET_DIR)/unity/$(PROFILE) quick
+	@DEBIAN_SUITE=trixie tests/packages/packages.sh $(TARGET_DIR)/unity/$(PROFILE) quick
 
 # Starts a Docker engine if none is running.
 containers:

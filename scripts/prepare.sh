@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the Rust toolchain, and installs the missing Debian 12 packages that a build needs, as root
+# Checks the Rust toolchain, and installs the missing Debian packages that a build needs, as root
 # or through sudo. Each argument names a further requirement as COMMAND:PACKAGE or /FILE:PACKAGE.
 # With --cli as the first argument, it omits what only RocksDB needs.
 set -euo pipefail

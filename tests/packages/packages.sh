@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Installs, runs, upgrades, downgrades, removes and purges the Debian packages in an isolated Debian
-# 12 system, then tests deploy/install.sh there:
+# system, then tests deploy/install.sh there:
 #
 #   tests/packages/packages.sh BINARY-DIRECTORY [quick]
 #
+# DEBIAN_SUITE selects the system: trixie (Debian 13, the default) or bookworm (Debian 12).
 # `quick` only installs the packages and tests the one-line installation. Run as root. Needs curl,
 # debhelper, iproute2, lintian, mmdebstrap, openssl, pebble, python3, shellcheck and tinyproxy. The base
 # system is cached under ~/.cache/parallax. Its systemd runs in namespaces, so units start as they would on a
@@ -15,7 +16,8 @@ binaries=$(realpath "$1")
 releases=(0.1.0 0.1.1)
 [ "${2:-}" != quick ] || releases=(0.1.0)
 cache=${PACKAGES_DIR:-$HOME/.cache/parallax/packages}
-bare=$cache/bookworm-1.tar
+suite=${DEBIAN_SUITE:-trixie}
+bare=$cache/$suite-1.tar
 mkdir -p "$cache"
 work=$(mktemp -d "$cache/run.XXXXXX")
 booted=
@@ -70,8 +72,8 @@ token() {
 }
 
 if [ ! -e "$bare" ]; then
-  step "create and cache a minimal Debian 12 system"
-  mmdebstrap --quiet --variant=minbase --include=systemd,ca-certificates,curl --format=tar bookworm "$bare.new"
+  step "create and cache a minimal Debian $suite system"
+  mmdebstrap --quiet --variant=minbase --include=systemd,ca-certificates,curl --format=tar "$suite" "$bare.new"
   mv "$bare.new" "$bare"
 fi
 root=$work/root
