@@ -183,11 +183,11 @@ async fn all_monitors(args: &StatusArgs) -> Result<(String, bool), Error> {
 }
 
 /// Formats a monitor's row in the list of all monitors.
-fn row(status: &StatusDetail) -> [String; 6] {
+fn row(status: &Status) -> [String; 6] {
     [
         text(&status.monitor),
         verdict(status),
-        optional(status.place.as_ref().or(status.scope.as_ref())),
+        optional(status.scope.as_ref()),
         seconds(status.since),
         text(&status.url),
         prose(&status.why),
@@ -455,21 +455,12 @@ us-1   us      parallax-testbed 1  -
 
     #[test]
     fn shows_up_to_1000_characters_of_the_explanation() {
-        let mut detail: StatusDetail = parse(&docs());
+        let mut status: Status = parse(&docs());
         let why = "x".repeat(1000);
-        detail.status.why.clone_from(&why);
-        assert_eq!(row(&detail)[5], why);
-        detail.status.why.push('x');
-        assert!(render_details(&detail).contains(&format!("\n{why}…\n")));
-    }
-
-    #[test]
-    fn the_list_shows_the_place_of_a_fault_instead_of_its_scope() {
-        let mut detail: StatusDetail = parse(&docs());
-        detail.status.scope = Some("region:eu or provider:aws".to_owned());
-        assert_eq!(row(&detail)[2], "region:eu or provider:aws");
-        detail.place = Some("region:eu".to_owned());
-        assert_eq!(row(&detail)[2], "region:eu");
+        status.why.clone_from(&why);
+        assert_eq!(row(&status)[5], why);
+        status.why.push('x');
+        assert!(render_details(&status).contains(&format!("\n{why}…\n")));
     }
 
     #[test]
