@@ -13,7 +13,8 @@ use schedule::internal::{Allowance, Unusual};
 use super::era_checks::version_of;
 use crate::item::Item;
 
-/// A change of version this soon after another is no release. Some servers report several versions.
+/// A change of version this soon after another does not count as a release. Some servers report
+/// several versions.
 const MIN_VERSION_LIFETIME: Duration = Duration::from_mins(10);
 
 /// The state of each monitor that sends unusual requests.
@@ -111,7 +112,7 @@ impl UnusualRequests {
 
 impl State {
     fn handle_client_check(&mut self, check: &ClientCheck, support: ClientSupport, now: Instant) {
-        // Nobody waits for the end of a note.
+        // A note raises no alert, so it can wait for the next regular check to be cleared.
         let is_urgent = match &support {
             ClientSupport::Accepted => false,
             ClientSupport::Rejected(rejection) => check.degrades(rejection),
