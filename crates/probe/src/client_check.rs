@@ -344,7 +344,7 @@ impl Sessions<'_> {
 
         let session = Box::pin(driver::survey_with_response(
             self.dialer,
-            job,
+            &job,
             &options,
             self.cancel,
         ));

@@ -32,28 +32,28 @@ const RESUMPTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// Runs the sequence of one era, with a token if the job needs one.
 pub(crate) async fn survey_with_response(
     dialer: &Dialer,
-    job: Job,
+    job: &Job,
     options: &PlanOptions,
     cancel: &CancellationToken,
 ) -> Surveyed {
     // The futures of optional work are boxed in this module. Every probe would otherwise allocate
     // and copy the space that they need.
-    match job.authorizer.clone() {
-        None => attempt(dialer, &job, options, Access::default(), cancel).await,
+    match &job.authorizer {
+        None => attempt(dialer, job, options, Access::default(), cancel).await,
         Some(authorizer) => {
-            Box::pin(survey_with_token(dialer, job, options, &authorizer, cancel)).await
+            Box::pin(survey_with_token(dialer, job, options, authorizer, cancel)).await
         }
     }
 }
 
 async fn survey_with_token(
     dialer: &Dialer,
-    mut job: Job,
+    original_job: &Job,
     options: &PlanOptions,
     authorizer: &Authorizer,
     cancel: &CancellationToken,
 ) -> Surveyed {
-    let original_job = job.clone();
+    let mut job = original_job.clone();
     let authorized = authorize(dialer, &mut job, authorizer, cancel).await;
     let access = match authorized {
         Ok(access) => access,
@@ -71,7 +71,7 @@ async fn survey_with_token(
 
     // The token may have expired early or been revoked. Retry once with a new one.
     authorizer.reject();
-    let mut job = original_job;
+    let mut job = original_job.clone();
     match authorize(dialer, &mut job, authorizer, cancel).await {
         Ok(access) => attempt(dialer, &job, options, access, cancel).await,
         Err(ended) => report::without_token(job, ended),

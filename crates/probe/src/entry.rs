@@ -31,7 +31,7 @@ pub async fn run(
             surveyed
         }
         None if extras.checks_other_era => survey(dialer, job, extras, cancel).await,
-        None => login::survey(dialer, job, extras, cancel).await,
+        None => login::survey(dialer, &job, extras, cancel).await,
     };
 
     let report = &mut surveyed.survey.report;
@@ -56,6 +56,6 @@ pub(crate) fn survey<'a>(
     if extras.checks_other_era {
         Box::pin(other_era::survey(dialer, job, extras, cancel))
     } else {
-        Box::pin(login::survey(dialer, job, extras, cancel))
+        Box::pin(async move { login::survey(dialer, &job, extras, cancel).await })
     }
 }

@@ -248,12 +248,12 @@ impl Link {
             .dialer
             .dial(&self.endpoint, self.origin, self.alpn, &known, &watch)
             .await;
-        let connection = dialed.map_err(|error| self.dial_failed(error))?;
+        let mut connection = dialed.map_err(|error| self.dial_failed(error))?;
         let is_h2 = connection
             .tls
             .as_ref()
             .is_some_and(|tls| tls.alpn.as_deref() == Some("h2"));
-        let stats = self.state().observer.opened(&connection, is_h2);
+        let stats = self.state().observer.opened(&mut connection, is_h2);
         self.handshake(connection.io, is_h2, stats).await
     }
 

@@ -27,7 +27,7 @@ const ABSENT_TOOL: &str = "parallax_login_check";
 /// Runs a probe in one era, with its login check if it has one.
 pub(crate) async fn survey(
     dialer: &Dialer,
-    job: Job,
+    job: &Job,
     extras: &Extras,
     cancel: &CancellationToken,
 ) -> Surveyed {
@@ -62,12 +62,11 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// The login decides the outcome.
-    async fn without_credential(&self, job: Job) -> Surveyed {
+    async fn without_credential(&self, job: &Job) -> Surveyed {
         let (mut surveyed, mut checked) = self.visit(job.clone(), self.options).await;
         let mut call = None;
         if checked.is_none() && is_admitted(&surveyed.survey.report) {
-            let (visit, login) =
-                Box::pin(self.call_anonymously(&job, &surveyed.survey, None)).await;
+            let (visit, login) = Box::pin(self.call_anonymously(job, &surveyed.survey, None)).await;
             call = Some(visit);
             checked = login;
         }
@@ -111,9 +110,9 @@ impl Run<'_> {
     }
 
     /// The monitor's own credential decides the outcome, and the login can only degrade it.
-    async fn with_credential(&self, job: Job) -> Surveyed {
+    async fn with_credential(&self, job: &Job) -> Surveyed {
         let mut surveyed =
-            driver::survey_with_response(self.dialer, job.clone(), self.options, self.cancel).await;
+            driver::survey_with_response(self.dialer, job, self.options, self.cancel).await;
 
         let survey = &mut surveyed.survey;
         let log = surveyed.readings.quota;
@@ -129,7 +128,7 @@ impl Run<'_> {
                 "the login was not checked: the server limits failed requests, and {quota}"
             );
             late_finding::note_limit(&mut survey.report, detail);
-            // A skipped check is no recovery.
+            // A skipped check does not count as a recovery.
             for check in self
                 .login
                 .memory
@@ -143,8 +142,7 @@ impl Run<'_> {
                 );
             }
         } else {
-            let (mut visit, mut checked) =
-                Box::pin(self.call_anonymously(&job, survey, None)).await;
+            let (mut visit, mut checked) = Box::pin(self.call_anonymously(job, survey, None)).await;
             // Some servers protect only certain tools.
             let tool = self.login.repeatable_tool.as_ref();
             let own = job
@@ -153,7 +151,7 @@ impl Run<'_> {
                 .first()
                 .filter(|call| Some(&call.name) == tool);
             if own.is_some() && is_call_admitted(&visit) {
-                (visit, checked) = Box::pin(self.call_anonymously(&job, survey, own)).await;
+                (visit, checked) = Box::pin(self.call_anonymously(job, survey, own)).await;
             }
 
             let findings = findings(Some(&visit), checked.as_ref());

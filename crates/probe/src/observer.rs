@@ -168,7 +168,11 @@ impl NetworkObserver {
 
     /// Records a new TCP connection. Returns the handle in which it stores its kernel statistics
     /// when it closes.
-    pub(crate) fn opened(&mut self, connection: &dial::Connection, is_h2: bool) -> TcpInfoHandle {
+    pub(crate) fn opened(
+        &mut self,
+        connection: &mut dial::Connection,
+        is_h2: bool,
+    ) -> TcpInfoHandle {
         let stats = TcpInfoHandle::default();
         // Through a proxy, the kernel's statistics only cover the path to the proxy.
         let is_direct_tcp = self.first.proxy.is_none();
@@ -194,7 +198,7 @@ impl NetworkObserver {
             }
             self.first.kernel_rtt_us = connection.kernel_rtt_us;
             self.first.http_version = Some(if is_h2 { "2" } else { "1.1" }.to_owned());
-            self.first.tls.clone_from(&connection.tls);
+            self.first.tls = connection.tls.take();
             self.session.clone_from(&connection.session);
         }
         stats

@@ -138,7 +138,7 @@ pub(crate) async fn survey(
 ) -> Surveyed {
     let began = now();
     let wants_listing = std::mem::replace(&mut job.plan.keep_listing, true);
-    let mut surveyed = login::survey(dialer, job.clone(), extras, cancel).await;
+    let mut surveyed = login::survey(dialer, &job, extras, cancel).await;
 
     let survey = &mut surveyed.survey;
     if has_succeeded(&survey.report) || may_be_modern_fault(&survey.report) {
