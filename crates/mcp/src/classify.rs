@@ -324,7 +324,7 @@ pub(crate) fn looks_like_html(head: &Head, body: &[u8]) -> bool {
     let start = body.trim_ascii_start();
     let start = &start[..start.len().min(64)];
     let text = String::from_utf8_lossy(start).to_ascii_lowercase();
-    head.media_type().as_deref() == Some("text/html")
+    head.has_media_type("text/html")
         || text.starts_with("<!doctype html")
         || text.starts_with("<html")
 }

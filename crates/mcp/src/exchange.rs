@@ -88,9 +88,19 @@ impl Head {
     /// Returns the media type from `Content-Type`, in lower case and without parameters.
     #[must_use]
     pub fn media_type(&self) -> Option<String> {
+        self.raw_media_type().map(str::to_ascii_lowercase)
+    }
+
+    /// Returns `true` if the response has the media type `expected`, in any case.
+    pub(crate) fn has_media_type(&self, expected: &str) -> bool {
+        self.raw_media_type()
+            .is_some_and(|media_type| media_type.eq_ignore_ascii_case(expected))
+    }
+
+    fn raw_media_type(&self) -> Option<&str> {
         let value = self.header("content-type")?;
         let media_type = value.split(';').next()?.trim();
-        (!media_type.is_empty()).then(|| media_type.to_ascii_lowercase())
+        (!media_type.is_empty()).then_some(media_type)
     }
 
     /// Returns `true` if the status is 2xx.

@@ -78,6 +78,56 @@ struct Breakage {
 }
 
 impl CheckState {
+    fn has_passed(&self) -> bool {
+        self.violation.is_none() && self.broken.is_empty()
+    }
+
+    /// Returns the check's report and, if it was violated, the step in which that happened. `given`
+    /// is the user's severity for the check.
+    fn report(
+        &self,
+        id: CheckId,
+        given: Option<Severity>,
+        breakage_severity: Severity,
+    ) -> (CheckReport, Option<Step>) {
+        let (mut detail, cap, mut step) = match &self.violation {
+            Some((detail, cap, step)) => (Some(detail.clone()), *cap, Some(*step)),
+            None => (None, None, None),
+        };
+        let rule = id.rule();
+        // `Fail` sorts before `Note`, so `max` selects the milder severity.
+        let mut default_severity = rule.severity.max(cap.unwrap_or(Severity::Fail));
+        let mut source = rule.source.to_owned();
+
+        // A violation that fails the probe matters more than one that breaks a single client.
+        let is_fatal = detail.is_some() && default_severity == Severity::Fail;
+        if !is_fatal && let Some((cause, at)) = self.breakage() {
+            detail = Some(cause);
+            step = Some(at);
+            default_severity = breakage_severity;
+            for client in self.broken.keys() {
+                source.push_str("; ");
+                source.push_str(client.source());
+            }
+        }
+
+        let mut severity = given.unwrap_or(default_severity);
+        // This check is capped when a result exceeds the prober's own validation limits. That
+        // is not the tool's fault, so an override must not raise the severity.
+        if id == CheckId::CallExpected {
+            severity = severity.max(default_severity);
+        }
+
+        let report = CheckReport {
+            id,
+            passed: detail.is_none(),
+            severity,
+            source,
+            detail,
+        };
+        (report, step)
+    }
+
     /// Returns a description that names each broken client and its cause, and the step in which the
     /// last of them broke. Returns `None` if no client is broken.
     fn breakage(&self) -> Option<(String, Step)> {
@@ -135,13 +185,6 @@ impl Findings {
         if step != Step::Subscribe {
             self.longest_ttfb = self.longest_ttfb.max(Some((ttfb, step)));
         }
-    }
-
-    /// Returns whether every evaluated check has passed.
-    pub(crate) fn all_passed(&self) -> bool {
-        self.checks
-            .values()
-            .all(|it| it.violation.is_none() && it.broken.is_empty())
     }
 
     /// Records that the check was evaluated. This does not clear an earlier violation.
@@ -263,44 +306,28 @@ impl Findings {
         &self,
         given: &BTreeMap<CheckId, Severity>,
     ) -> Vec<(CheckReport, Option<Step>)> {
-        let mut rows = Vec::with_capacity(self.checks.len());
+        self.reports(self.checks.iter(), given).collect()
+    }
+
+    /// Like [`Self::examined`], but leaves out the checks that passed.
+    pub(crate) fn violations(
+        &self,
+        given: &BTreeMap<CheckId, Severity>,
+    ) -> impl Iterator<Item = (CheckReport, Option<Step>)> {
+        let violated = self.checks.iter().filter(|(_, state)| !state.has_passed());
+        self.reports(violated, given)
+    }
+
+    fn reports<'a>(
+        &self,
+        checks: impl Iterator<Item = (&'a CheckId, &'a CheckState)>,
+        given: &BTreeMap<CheckId, Severity>,
+    ) -> impl Iterator<Item = (CheckReport, Option<Step>)> {
         let breakage_severity = match self.last_breakage(given) {
             Some(_) => Severity::Fail,
             None => Severity::Degrade,
         };
-        for (id, examined) in &self.checks {
-            let (mut detail, cap, mut step) = match &examined.violation {
-                Some((detail, cap, step)) => (Some(detail.clone()), *cap, Some(*step)),
-                None => (None, None, None),
-            };
-            // `Fail` sorts before `Note`, so `max` selects the milder severity.
-            let mut default_severity = id.rule().severity.max(cap.unwrap_or(Severity::Fail));
-            let mut source = id.rule().source.to_owned();
-            // A violation that fails the probe matters more than one that breaks a single client.
-            let is_fatal = detail.is_some() && default_severity == Severity::Fail;
-            if let Some((cause, at)) = examined.breakage().filter(|_| !is_fatal) {
-                (detail, step, default_severity) = (Some(cause), Some(at), breakage_severity);
-                for client in examined.broken.keys() {
-                    source.push_str("; ");
-                    source.push_str(client.source());
-                }
-            }
-            let mut severity = given.get(id).copied().unwrap_or(default_severity);
-            // This check is capped when a result exceeds the prober's own validation limits. That
-            // is not the tool's fault, so an override must not raise the severity.
-            if *id == CheckId::CallExpected {
-                severity = severity.max(default_severity);
-            }
-            let report = CheckReport {
-                id: *id,
-                passed: detail.is_none(),
-                severity,
-                source,
-                detail,
-            };
-            rows.push((report, step));
-        }
-        rows
+        checks.map(move |(id, state)| state.report(*id, given.get(id).copied(), breakage_severity))
     }
 }
 

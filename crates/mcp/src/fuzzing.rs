@@ -102,7 +102,7 @@ pub fn reply(bytes: &[u8]) {
     let whole = read(expect, &head, &[body]);
     let (one, other) = body.split_at(first.min(body.len()));
     let chunked = read(expect, &head, &[one, other]);
-    let is_stream = head.media_type().as_deref() == Some("text/event-stream");
+    let is_stream = head.has_media_type("text/event-stream");
     if !is_stream {
         assert_eq!(whole, chunked, "{head:?}");
     }

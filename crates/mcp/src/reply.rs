@@ -46,7 +46,7 @@ pub(crate) struct Reply {
     pub(crate) head: Head,
     /// The JSON-RPC response to the request, if the body has one.
     pub(crate) response: Option<Response>,
-    /// The escaped start of the body, for error details.
+    /// The escaped start of the body, for error details. It is empty if the body is a result.
     pub(crate) excerpt: String,
     /// Whether the body appears to be an HTML page.
     pub(crate) is_html: bool,
@@ -197,7 +197,7 @@ impl Reader {
     /// which may never end.
     pub(crate) fn reply_from_head(&self) -> Option<Reply> {
         let head = self.head.as_ref()?;
-        let is_stream = head.media_type().as_deref() == Some("text/event-stream");
+        let is_stream = head.has_media_type("text/event-stream");
         (self.expect == Expect::Anything && is_stream).then(|| Reply {
             head: head.clone(),
             response: None,
@@ -334,7 +334,7 @@ impl Reader {
         };
         let is_html = looks_like_html(&head, &self.body);
         let mut reply = Reply {
-            excerpt: model::internal::response::quote(&self.body, 160),
+            excerpt: String::new(),
             is_html,
             response: None,
             diagnosis: None,
@@ -352,6 +352,16 @@ impl Reader {
                 });
             }
         }
+
+        let response = reply.response.as_ref();
+        if response.is_none_or(|response| response.outcome.is_err()) {
+            reply.excerpt = self.excerpt();
+        }
         Ok(reply)
+    }
+
+    /// Returns the escaped start of the body.
+    fn excerpt(&self) -> String {
+        model::internal::response::quote(&self.body, 160)
     }
 }

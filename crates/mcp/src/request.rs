@@ -27,6 +27,9 @@ pub const WIDGET_TYPE: &str = "text/html;profile=mcp-app";
 /// The content codings that both official SDK clients accept.
 const CODINGS: HeaderValue = HeaderValue::from_static("gzip, deflate");
 
+/// The initial capacity of a request's body. It fits a modern request without arguments.
+const USUAL_BODY_BYTES: usize = 384;
+
 /// The protocol settings currently in use, which determine how requests are built.
 #[derive(Debug, Clone)]
 pub(crate) struct ProtocolState {
@@ -71,12 +74,10 @@ impl ProtocolState {
         let method = method.unwrap_or_default();
         if self.era == Era::Modern {
             let mut meta = self.meta();
-            if let (Value::Object(all), Some(Value::Object(own))) =
-                (&mut meta, params.remove("_meta"))
-            {
-                all.extend(own);
+            if let Some(Value::Object(own)) = params.remove("_meta") {
+                meta.extend(own);
             }
-            params.insert("_meta".to_owned(), meta);
+            params.insert("_meta".to_owned(), meta.into());
         }
         let mut body = json!({ "jsonrpc": "2.0", "method": method });
         if let Some(id) = id {
@@ -184,11 +185,15 @@ impl ProtocolState {
     fn post(&self, body: &Value) -> Request {
         let mut headers = self.headers();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+
+        let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);
+        // Writing a JSON value to memory cannot fail.
+        let _ = serde_json::to_writer(&mut bytes, body);
         Request {
             method: Method::POST,
             url: self.endpoint.clone(),
             headers,
-            body: body.to_string().into_bytes(),
+            body: bytes,
         }
     }
 
@@ -217,13 +222,20 @@ impl ProtocolState {
         headers
     }
 
-    fn meta(&self) -> Value {
+    fn meta(&self) -> Map<String, Value> {
         let revision = self.revision.unwrap_or(Revision::NEWEST_MODERN);
-        json!({
-            META_VERSION: revision.as_str(),
-            META_CAPABILITIES: if self.declares_elicitation { json!({ "elicitation": { "form": {} } }) } else { self.capabilities() },
-            META_CLIENT: self.client_info(),
-        })
+        let capabilities = if self.declares_elicitation {
+            json!({ "elicitation": { "form": {} } })
+        } else {
+            self.capabilities()
+        };
+
+        // `json!` would copy each of these values.
+        let mut meta = Map::new();
+        meta.insert(META_VERSION.to_owned(), revision.as_str().into());
+        meta.insert(META_CAPABILITIES.to_owned(), capabilities);
+        meta.insert(META_CLIENT.to_owned(), self.client_info());
+        meta
     }
 
     fn capabilities(&self) -> Value {

@@ -178,7 +178,7 @@ impl Sequence {
             }
         }
         if let Some(stream) = self.stream.as_mut().filter(|s| s.exchange == exchange) {
-            if head.media_type().as_deref() == Some("text/event-stream") {
+            if head.has_media_type("text/event-stream") {
                 stream.reader.handle_head(head);
             } else {
                 self.handle_non_stream_head(&head, now);

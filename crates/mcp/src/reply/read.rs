@@ -32,7 +32,8 @@ impl Reader {
         if reply.is_html {
             let detail = format!(
                 "{}, but the body is an HTML page: {}",
-                reply.head.status, reply.excerpt
+                reply.head.status,
+                self.excerpt()
             );
             return Err(Fault::new(Reason::NotMcp, CheckId::HttpHtml, detail));
         }
@@ -45,7 +46,7 @@ impl Reader {
             } else {
                 media
             };
-            let detail = format!("{}, {shown}: {}", reply.head.status, reply.excerpt);
+            let detail = format!("{}, {shown}: {}", reply.head.status, self.excerpt());
             return Err(Fault::new(
                 Reason::McpWrongContentType,
                 CheckId::HttpContentType,
@@ -53,8 +54,7 @@ impl Reader {
             ));
         }
         findings.pass(CheckId::HttpContentType);
-        let body =
-            jsonrpc::parse(&self.body).map_err(|invalid| self.parse_fault(invalid, reply))?;
+        let body = jsonrpc::parse(&self.body).map_err(|invalid| self.parse_fault(invalid))?;
         if body.has_bom {
             findings.violate(
                 CheckId::HttpEncoding,
@@ -89,8 +89,8 @@ impl Reader {
         ))
     }
 
-    fn parse_fault(&self, invalid: ParseError, reply: &Reply) -> Fault {
-        let excerpt = &reply.excerpt;
+    fn parse_fault(&self, invalid: ParseError) -> Fault {
+        let excerpt = self.excerpt();
         let (reason, detail) = match invalid {
             ParseError::TooLarge => return SizeLimit::Values.fault(),
             ParseError::Json => {

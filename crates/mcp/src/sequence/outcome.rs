@@ -12,21 +12,19 @@ pub(super) fn outcome(findings: &Findings, overrides: &BTreeMap<CheckId, Severit
     if let Some(failure) = findings.failure {
         return Outcome::of_failure(failure);
     }
-    if findings.all_passed() {
-        return Outcome::Ok;
-    }
+
     let mut degraded = Vec::new();
-    for (check, step) in findings.examined(overrides) {
-        match (check.passed, check.severity) {
-            (false, Severity::Fail) => {
+    for (check, step) in findings.violations(overrides) {
+        match check.severity {
+            Severity::Fail => {
                 return Outcome::of_failure(Failure {
                     step: step.unwrap_or(Step::ToolsList),
                     phase: Phase::Receive,
                     reason: Reason::CheckViolated,
                 });
             }
-            (false, Severity::Degrade) => degraded.push(check.id),
-            (false, Severity::Note) | (true, _) => {}
+            Severity::Degrade => degraded.push(check.id),
+            Severity::Note => {}
         }
     }
     if degraded.is_empty() {
