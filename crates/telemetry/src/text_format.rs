@@ -1,6 +1,7 @@
 //! Writes values as the Prometheus text format and OpenMetrics require.
 
 use std::borrow::Cow;
+use std::fmt::{self, Display};
 
 /// Escapes a label value.
 #[must_use]
@@ -14,6 +15,6 @@ pub fn label_value(text: &str) -> Cow<'_, str> {
 
 /// Formats microseconds as seconds without rounding.
 #[must_use]
-pub fn seconds(us: u64) -> String {
-    format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
+pub fn seconds(us: u64) -> impl Display {
+    fmt::from_fn(move |out| write!(out, "{}.{:06}", us / 1_000_000, us % 1_000_000))
 }
