@@ -1,5 +1,5 @@
 //! Runs the official conformance suite in client mode against the `parallax` binary, and checks
-//! that the results match `docs/reference/conformance.md`.
+//! that the results match `tests/fixtures/conformance.tsv`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use support::real::{fixture, installed_for_long_tests, node};
 /// The suites, in the order of the table's columns.
 const SUITES: [&str; 2] = ["conformance-0.1", "conformance-0.2"];
 
-/// The documented result of one scenario in one suite.
+/// The expected result of one scenario in one suite.
 struct Cell {
     suite: &'static str,
     scenario: String,
@@ -21,30 +21,22 @@ struct Cell {
     reason: String,
 }
 
-/// Parses the table in the document.
+/// Reads the expected results.
 fn table() -> Vec<Cell> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/conformance.md");
-    let text = std::fs::read_to_string(path).unwrap();
-    let rows = text.lines().filter_map(|line| line.strip_prefix("| `"));
+    let text = std::fs::read_to_string(fixture("conformance.tsv")).unwrap();
     let mut cells = Vec::new();
-    for row in rows {
-        let row: Vec<&str> = row
-            .trim_end_matches('|')
-            .split('|')
-            .map(str::trim)
-            .collect();
-        let [scenario, first, second, reason] = row[..] else {
-            panic!("{row:?}");
-        };
-        for (suite, documented) in SUITES.into_iter().zip([first, second]) {
+    for row in text.lines().filter(|line| !line.starts_with('#')) {
+        let mut fields = row.split('\t');
+        let [scenario, first, second] = std::array::from_fn(|_| fields.next().expect(row));
+        let reason = fields.next().unwrap_or_default();
+
+        for (suite, result) in SUITES.into_iter().zip([first, second]) {
             // A dash means that the suite does not have this scenario.
-            if documented != "–" {
-                let passes = documented
-                    .split(", ")
-                    .filter(|documented| *documented != "red");
+            if result != "-" {
+                let passes = result.split(", ").filter(|revision| *revision != "red");
                 cells.push(Cell {
                     suite,
-                    scenario: scenario.trim_end_matches('`').to_owned(),
+                    scenario: scenario.to_owned(),
                     passes: passes.map(str::to_owned).collect(),
                     reason: reason.to_owned(),
                 });
@@ -86,7 +78,7 @@ fn every_scenario_is_documented() {
     for cell in table.iter().filter(|cell| cell.passes.is_empty()) {
         assert!(
             !cell.reason.is_empty(),
-            "{} fails, but the document gives no reason",
+            "{} fails, but the table gives no reason",
             cell.scenario
         );
     }
