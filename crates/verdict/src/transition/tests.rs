@@ -1,4 +1,4 @@
-//! Checks the explanation of every kind of verdict, and that `docs/reference/verdicts.md` shows it.
+//! Checks the explanation of every kind of verdict, and the examples in `docs/reference/verdicts.md`.
 
 use super::*;
 use crate::evaluator::CurrentVerdict;
@@ -260,20 +260,32 @@ fn weak_sentences() -> Vec<(CurrentVerdict, &'static str)> {
 }
 
 #[test]
-fn every_verdict_has_a_documented_explanation() {
+fn every_verdict_has_an_explanation() {
     let cases = [sentences(), weak_sentences()].concat();
     for (standing, expected) in &cases {
         assert_eq!(sentence(standing), *expected);
-        assert!(
-            DOCS.contains(expected),
-            "docs/reference/verdicts.md does not contain: {expected}"
-        );
     }
     for verdict in Verdict::ALL {
         let is_covered = cases
             .iter()
             .any(|(standing, _)| standing.verdict == *verdict);
         assert!(is_covered, "{verdict}");
+    }
+}
+
+#[test]
+fn documented_examples_are_real_explanations() {
+    let cases = [sentences(), weak_sentences()].concat();
+    let rows = cases
+        .iter()
+        .map(|(standing, _)| format!("| `{}` | {} |", standing.verdict, sentence(standing)));
+    let rows = Vec::from_iter(rows);
+
+    let (_, section) = DOCS.split_once("## Explanations").unwrap();
+    let examples = Vec::from_iter(section.lines().filter(|line| line.starts_with("| `")));
+    assert!(!examples.is_empty());
+    for example in examples {
+        assert!(rows.iter().any(|row| row == example), "{example}");
     }
 }
 
@@ -290,7 +302,6 @@ fn share_replaces_the_count_of_witnesses() {
     let expected =
         "About 30% of probes fail with HTTP 500 from the server on initialize (11 of the last 37)";
     assert_eq!(sentence_with_share(&standing, Some(&share)), expected);
-    assert!(DOCS.contains(expected));
 }
 
 /// Every value that the API can return must be in the manual.
