@@ -156,7 +156,7 @@ async fn check_through(recorder: &Recorder, expected: &Expected) -> Report {
     last.unwrap()
 }
 
-/// Prints the figures of one server, which `benches/REAL_SERVERS.md` summarises.
+/// Prints the figures of one server.
 #[expect(clippy::print_stdout, reason = "the output is the benchmark result")]
 fn print_row(expected: &Expected, tally: &Tally, mut times: Vec<u64>) {
     times.sort_unstable();
