@@ -37,7 +37,8 @@ async fn coordinator_sends_heartbeats() {
             request.starts_with("GET /ping/7?from=eu HTTP/1.1\r\n"),
             "{request}"
         );
-        let response = format!("HTTP/1.1 {response}\r\ncontent-length: 0\r\n\r\n");
+        let response =
+            format!("HTTP/1.1 {response}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
         peer.write_all(response.as_bytes()).await.unwrap();
     }
     stop.cancel();

@@ -6,7 +6,7 @@
 mod api;
 
 use std::io::{Read as _, Write as _};
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener};
 use std::process::{Command, Output};
 
 fn parallax(args: &[&str]) -> Output {
@@ -24,16 +24,29 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Starts a server that sends the same response to every request, and returns its URL.
-fn serve(response: &'static str) -> String {
+/// Starts a server that sends the same response to every request, and returns its URL. `head` is
+/// the status, followed by any header lines.
+fn serve(head: &str, body: &str) -> String {
+    // Without `connection: close` (RFC 9112 §9.6), a client's next request races with the close.
+    let length = body.len();
+    serve_raw(format!(
+        "HTTP/1.1 {head}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
+    ))
+}
+
+/// Starts a server that reads one request from each connection, writes `response` and closes it.
+fn serve_raw(response: String) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/mcp", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
-            let mut buffer = [0; 4096];
-            let _ = stream.read(&mut buffer);
+            let _ = stream.read(&mut [0; 4096]);
             let _ = stream.write_all(response.as_bytes());
+
+            // Closing with a part of the request unread would reset the connection.
+            let _ = stream.shutdown(Shutdown::Write);
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
         }
     });
     url
@@ -153,15 +166,12 @@ fn invalid_input_gives_an_exit_status_and_a_hint() {
 /// A failed probe gives the documented exit status and names the reason on stdout.
 #[test]
 fn failed_probes_give_an_exit_status_and_a_reason() {
-    let not_found =
-        serve("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+    let not_found = serve("404 Not Found", "");
     // The probe follows the metadata URL and queries the resolver, so both are closed local ports.
     let closed = ports::internal::free_address().to_string();
-    let challenge = format!(
-        "HTTP/1.1 401 Unauthorized\r\nwww-authenticate: Bearer resource_metadata=\"https://{closed}/x\"\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
-    );
-    let needs_auth = serve(challenge.leak());
-    let silent = serve("");
+    let challenge = format!("www-authenticate: Bearer resource_metadata=\"https://{closed}/x\"");
+    let needs_auth = serve(&format!("401 Unauthorized\r\n{challenge}"), "");
+    let silent = serve_raw(String::new());
     let table: [(&[&str], i32, &str); 5] = [
         (&[&not_found], 1, "not_found"),
         (&[&needs_auth], 4, "auth_required"),
@@ -197,7 +207,8 @@ fn failed_probes_give_an_exit_status_and_a_reason() {
 #[test]
 fn redacts_a_credential_that_the_server_echoes() {
     let url = serve(
-        "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\ncontent-length: 39\r\nconnection: close\r\n\r\nbad header Authorization: Bearer s3cr3t",
+        "400 Bad Request\r\ncontent-type: text/plain",
+        "bad header Authorization: Bearer s3cr3t",
     );
     let token = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(token.path(), "s3cr3t\n").unwrap();

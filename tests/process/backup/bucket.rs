@@ -135,7 +135,8 @@ async fn serve(mut peer: TcpStream, objects: Arc<Objects>) {
         },
     };
     let length = response_body.len();
-    let head = format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n\r\n");
+    let head =
+        format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n");
     peer.write_all(head.as_bytes()).await.unwrap();
     peer.write_all(&response_body).await.unwrap();
 }

@@ -4,10 +4,13 @@ use serde_json::{Value, json};
 
 use super::{closed_port, parallax, serve, text};
 
-/// Starts an API that responds to every request with `body`, and returns its URL.
+/// Starts an API that responds to every request with `status` and `body`, and returns its URL.
+fn serve_api(status: &str, body: &str) -> String {
+    serve(status, body).replace("/mcp", "")
+}
+
 fn serve_json(body: &Value) -> String {
-    let response = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}");
-    serve(response.leak()).replace("/mcp", "")
+    serve_api("200 OK", &body.to_string())
 }
 
 /// Returns the response that a coordinator of version 0.1.0 gave for `/api/v1/{path}`.
@@ -19,15 +22,9 @@ fn released_response(path: &str) -> Value {
 /// Checks the output of commands that call the API, on success and on errors.
 #[test]
 fn api_commands_print_results_and_errors() {
-    let http_response = |status: &str, body: &str| -> &'static str {
-        let length = body.len();
-        let text = format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n\r\n{body}");
-        text.leak()
-    };
-    let api = |url: String| url.replace("/mcp", "");
     let created =
         r#"{"token":"plxj_s@h:1#sha256:0","agent":"eu-1","expires_at":"2026-11-20T00:00:00Z"}"#;
-    let created = api(serve(http_response("201 Created", created)));
+    let created = serve_api("201 Created", created);
     let location = ["--region", "eu", "--provider", "p"];
     let create =
         |api: &str| parallax(&[&["token", "create", "--api", api], &location[..]].concat());
@@ -72,12 +69,12 @@ fn api_commands_print_results_and_errors() {
         ),
     ];
     for (status, body, code, message) in table {
-        let output = create(&api(serve(http_response(status, body))));
+        let output = create(&serve_api(status, body));
         let stderr = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{status}: {stderr}");
         assert!(stderr.contains(message), "{status}: {stderr}");
     }
-    let output = create(&api(closed_port()));
+    let output = create(&closed_port().replace("/mcp", ""));
     assert_eq!(output.status.code(), Some(5));
     assert!(text(&output.stderr).contains("check that the coordinator is running"));
     let output = parallax(&["agents", "--api", &agents, "--api-key-file", "/no/such/key"]);
@@ -93,9 +90,7 @@ fn api_commands_print_results_and_errors() {
 #[test]
 fn commands_name_a_monitor_that_does_not_exist() {
     let body = r#"{"type":"urn:parallax:problem:no-such-monitor","detail":"not found"}"#;
-    let length = body.len();
-    let response = format!("HTTP/1.1 404 Not Found\r\ncontent-length: {length}\r\n\r\n{body}");
-    let api = serve(response.leak()).replace("/mcp", "");
+    let api = serve_api("404 Not Found", body);
     let message = "There is no monitor named \"doc\".\n";
     for args in [
         &["status", "doc"][..],
