@@ -26,7 +26,7 @@ use portable as os;
 /// Items that only other Parallax crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::text_format::{label_value, seconds};
+    pub use crate::text_format::{display_seconds, label_value, seconds};
 }
 
 /// Static builds would otherwise use musl's allocator, whose single lock all threads contend for.

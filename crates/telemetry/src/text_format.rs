@@ -15,6 +15,12 @@ pub fn label_value(text: &str) -> Cow<'_, str> {
 
 /// Formats microseconds as seconds without rounding.
 #[must_use]
-pub fn seconds(us: u64) -> impl Display {
+pub fn seconds(us: u64) -> String {
+    display_seconds(us).to_string()
+}
+
+/// Like [`seconds`], but does not allocate.
+#[must_use]
+pub fn display_seconds(us: u64) -> impl Display {
     fmt::from_fn(move |out| write!(out, "{}.{:06}", us / 1_000_000, us % 1_000_000))
 }

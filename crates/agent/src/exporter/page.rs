@@ -10,8 +10,8 @@ use http::header::ACCEPT;
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model as data;
 use prost::Message as _;
 pub(crate) use telemetry::exposition::Format;
+pub(crate) use telemetry::internal::display_seconds as seconds;
 use telemetry::internal::label_value;
-pub(crate) use telemetry::internal::seconds;
 
 /// The initial capacity of a text page. It fits the metrics of a typical probe.
 const USUAL_PAGE_BYTES: usize = 8 << 10;

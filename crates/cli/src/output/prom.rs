@@ -181,6 +181,6 @@ mod tests {
     #[test]
     fn escapes_label_values() {
         assert_eq!(super::label("a\"b\\c\nd"), "a\\\"b\\\\c\\nd");
-        assert_eq!(super::seconds(1_000_042).to_string(), "1.000042");
+        assert_eq!(super::seconds(1_000_042), "1.000042");
     }
 }
