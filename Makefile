@@ -296,8 +296,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.7.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := 502bd13f4c6f
+# The commit of release 0.8.0. The arguments are those of `doc`, so both use the same dependencies.
+RELEASE := 14b707ab9b65
 semver: rocksdb
 	@scripts/prepare.sh jq:jq
 	@scripts/cargo-tools.sh $(TOOLS) semver-checks

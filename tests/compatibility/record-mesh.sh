@@ -114,6 +114,8 @@ monitors:
     address_checks: false
     ignore_warnings: [ipv6, error_results]
     ignore_tools: ["beta_*"]
+    fail_on_error_result: true
+    calls: [{name: echo, expect: {assert: [{json_path: $.status, not_contains: down}]}}]
   broken:
     url: http://$host:19403/mcp
     interval: 10s

@@ -72,6 +72,16 @@ const STORED_SINCE_0_7: [(&str, &str); 2] = [
     ("monitors/paused", "/spec/ignore_tools"),
 ];
 
+/// The same for the assertions and the option that are stored since 0.8.0.
+const STORED_SINCE_0_8: [(&str, &str); 3] = [
+    ("monitors/paused", "/spec/calls/0/expect/assert/0/json_path"),
+    (
+        "monitors/paused",
+        "/spec/calls/0/expect/assert/0/not_contains",
+    ),
+    ("monitors/paused", "/spec/fail_on_error_result"),
+];
+
 /// Fields of keys and agents that describe the running process instead of stored data.
 const VOLATILE: [&str; 15] = [
     "last_used_at",
@@ -105,6 +115,7 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         &STORED_SINCE_0_5,
         &STORED_SINCE_0_6,
         &STORED_SINCE_0_7,
+        &STORED_SINCE_0_8,
     ];
     for (path, pointer) in added[..=release.unwrap()].concat() {
         let current = recording.get("coordinator/admin.key", path).await;
