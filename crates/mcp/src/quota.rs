@@ -1,5 +1,6 @@
 //! Parses the request quota that a response states (draft-ietf-httpapi-ratelimit-headers).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::exchange::Head;
@@ -20,6 +21,8 @@ const HEADERS: [[&str; 3]; 3] = [
         "x-rate-limit-reset",
     ],
 ];
+/// Only this many lines of a header are read, and this many items of each. Servers state two or three.
+const MAX_ITEMS: usize = 8;
 /// A quota of unknown size is scarce below this many requests.
 const FEW_REQUESTS: u32 = 10;
 /// A prober takes one in this many of a scarce quota's requests. Users and other agents may share it.
@@ -94,9 +97,10 @@ impl Quota {
     /// `Date`, or from `wall` if there is none.
     #[must_use]
     pub fn read(head: &Head, wall: Option<Duration>) -> Option<Self> {
+        let sizes = policy_sizes(head);
         let combined = values(head, "ratelimit").flat_map(|field| {
-            let policies = field.split(',').map(|policy| {
-                let limit = policy_limit(head, policy);
+            let policies = items(field).map(|policy| {
+                let limit = sizes.get(policy_name(policy)).copied().flatten();
                 Some((limit, parameter(policy, "r")?, parameter(policy, "t")?))
             });
             // Version 7 of the draft has one policy, with other names.
@@ -107,9 +111,9 @@ impl Quota {
             Some((head.header(limit), head.header(left)?, head.header(reset)?))
         });
 
+        let now = head.header("date").and_then(date).or(wall);
         let stated = combined.chain(separate).flatten();
         let quotas = stated.filter_map(|(limit, remaining, reset)| {
-            let now = head.header("date").and_then(date).or(wall);
             Some(Self {
                 remaining: remaining.trim().parse().ok()?,
                 reset_seconds: seconds_until(reset, now)?,
@@ -155,21 +159,31 @@ impl std::fmt::Display for Quota {
 }
 
 fn values<'a>(head: &'a Head, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    let values = head.headers.get_all(name).into_iter();
+    let values = head.headers.get_all(name).into_iter().take(MAX_ITEMS);
     values.filter_map(|value| value.to_str().ok())
 }
 
-/// Returns the size of the quota that an item of `RateLimit` names.
-fn policy_limit<'a>(head: &'a Head, item: &str) -> Option<&'a str> {
-    let name = item.split(';').next()?.trim();
-    let mut policies = values(head, "ratelimit-policy").flat_map(|field| field.split(','));
-    let policy = policies.find(|policy| policy.split(';').next().map(str::trim) == Some(name))?;
-    parameter(policy, "q")
+fn items(field: &str) -> impl Iterator<Item = &str> {
+    field.split(',').take(MAX_ITEMS)
+}
+
+/// Returns the size that `RateLimit-Policy` first states for each name.
+fn policy_sizes(head: &Head) -> BTreeMap<&str, Option<&str>> {
+    let mut sizes = BTreeMap::new();
+    for policy in values(head, "ratelimit-policy").flat_map(items) {
+        let size = sizes.entry(policy_name(policy));
+        size.or_insert_with(|| parameter(policy, "q"));
+    }
+    sizes
+}
+
+fn policy_name(item: &str) -> &str {
+    item.split_once(';').map_or(item, |(name, _)| name).trim()
 }
 
 fn parameter<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    text.split([',', ';'])
-        .find_map(|it| it.trim().strip_prefix(name)?.strip_prefix('='))
+    let mut parameters = items(text).flat_map(|item| item.split(';'));
+    parameters.find_map(|parameter| parameter.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
 /// Reads a delay in seconds, or a Unix timestamp in seconds or milliseconds.
@@ -188,16 +202,17 @@ fn seconds_until(reset: &str, now: Option<Duration>) -> Option<u32> {
 mod tests {
     use super::*;
 
-    fn read(lines: &'static str) -> Option<(u32, u32)> {
+    fn read(lines: &str) -> Option<(u32, u32)> {
         quota(lines).map(|quota| (quota.remaining, quota.reset_seconds))
     }
 
-    fn quota(lines: &'static str) -> Option<Quota> {
+    fn quota(lines: &str) -> Option<Quota> {
         let mut head = Head {
             status: http::StatusCode::OK,
             headers: http::HeaderMap::new(),
         };
         for (name, value) in lines.lines().filter_map(|it| it.split_once(": ")) {
+            let name: http::HeaderName = name.parse().unwrap();
             head.headers.append(name, value.parse().unwrap());
         }
         Quota::read(&head, Some(Duration::from_secs(1_800_000_000)))
@@ -242,6 +257,24 @@ mod tests {
             "ratelimit: a;r=1;t=NaN",
         ] {
             assert_eq!(read(lines), None, "{lines}");
+        }
+    }
+
+    #[test]
+    fn surplus_items_and_lines_are_ignored() {
+        let first = "ratelimit: a;r=7;t=30";
+        for (surplus, last) in [
+            (",b;r=9;t=1", ",c;r=0;t=1"),
+            (",b", ",remaining=0,reset=1"),
+            ("\nratelimit: b;r=9;t=1", "\nratelimit: c;r=0;t=1"),
+        ] {
+            let lines = format!("{first}{}{last}", surplus.repeat(100));
+            assert_eq!(read(&lines), Some((7, 30)), "{surplus}");
+        }
+
+        for (before, limit) in [(2, Some(50)), (100, None)] {
+            let lines = format!("{first}\nratelimit-policy: {}a;q=50", "b,".repeat(before));
+            assert_eq!(quota(&lines).unwrap().limit, limit);
         }
     }
 }
