@@ -64,6 +64,8 @@ pub struct Findings {
 struct CheckState {
     /// The first violation's detail, severity cap and step, or `None` if the check passed.
     violation: Option<(String, Option<Severity>, Step)>,
+    /// The first part that exceeded a limit of the prober, and its step.
+    not_checked: Option<(String, Step)>,
     /// The first cause for each client that a violation of this check breaks.
     broken: BTreeMap<Client, Breakage>,
 }
@@ -79,7 +81,7 @@ struct Breakage {
 
 impl CheckState {
     fn has_passed(&self) -> bool {
-        self.violation.is_none() && self.broken.is_empty()
+        self.violation.is_none() && self.not_checked.is_none() && self.broken.is_empty()
     }
 
     /// Returns the check's report and, if it was violated, the step in which that happened. `given`
@@ -112,10 +114,13 @@ impl CheckState {
         }
 
         let mut severity = given.unwrap_or(default_severity);
-        // This check is capped when a result exceeds the prober's own validation limits. That
-        // is not the tool's fault, so an override must not raise the severity.
-        if id == CheckId::CallExpected {
-            severity = severity.max(default_severity);
+        if detail.is_none()
+            && let Some((cause, at)) = &self.not_checked
+        {
+            detail = Some(cause.clone());
+            step = Some(*at);
+            // The prober's limits are not the server's fault, so no override makes them fail a probe.
+            severity = severity.max(Severity::Degrade);
         }
 
         let report = CheckReport {
@@ -207,6 +212,14 @@ impl Findings {
         detail: impl AsRef<str>,
     ) {
         self.violate_with(id, step, Some(severity), detail.as_ref());
+    }
+
+    /// Records that a limit of the prober kept it from checking an expectation. The check then does not
+    /// pass, but at most degrades the probe. A violation is reported instead if there is one.
+    pub fn leave_unchecked(&mut self, id: CheckId, step: Step, detail: impl AsRef<str>) {
+        let detail = model::text::line(detail.as_ref(), MAX_DETAIL_CHARS);
+        let state = self.checks.entry(id).or_default();
+        state.not_checked.get_or_insert((detail, step));
     }
 
     /// Records a violation that makes `clients` fail although the probe can continue. The report
@@ -413,7 +426,7 @@ mod tests {
     fn override_does_not_raise_severity_of_unvalidated_result() {
         let mut findings = Findings::default();
         let id = CheckId::CallExpected;
-        findings.violate_mildly(id, Severity::Degrade, Step::ToolsCall, "too large");
+        findings.leave_unchecked(id, Step::ToolsCall, "too large");
         let rows = findings.examined(&[(id, Severity::Fail)].into());
         assert_eq!(rows[0].0.severity, Severity::Degrade);
     }

@@ -4,13 +4,15 @@
 //! other check.
 
 pub(crate) mod assertion;
+pub(crate) mod budget;
+pub(crate) mod check;
 mod condition;
 mod origin;
+pub(crate) mod path;
+mod result_json;
 mod words;
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,6 +24,7 @@ use crate::{Era, Revision, Step, TargetUrl, json_schema};
 
 pub use assertion::Assertion;
 pub use origin::{MAX_ORIGINS, OriginExpect, WebOrigin, WebOriginError};
+pub use path::{JsonPath, JsonPathError};
 
 /// Maximum number of assertions on one tool call or health response.
 const MAX_ASSERTIONS: usize = 32;
@@ -214,120 +217,10 @@ fn validate_length(pointer: &str, text: &str, problems: &mut Vec<FieldError>) {
     }
 }
 
-/// A syntactically valid JSONPath query (RFC 9535).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JsonPath {
-    query: String,
-    added: assertion::AddedFields,
-}
-
-/// The error for an invalid JSONPath query.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "`{path}` is not a valid JSONPath (RFC 9535): {reason}; use a path such as \
-     $.structuredContent.status"
-)]
-pub struct JsonPathError {
-    path: String,
-    reason: String,
-}
-
-impl JsonPath {
-    /// Returns the query text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.query
-    }
-
-    /// Returns the values that the query selects from `value`, in document order (RFC 9535 §2.3).
-    #[must_use]
-    pub fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
-        // The query was validated on construction, so parsing cannot fail.
-        let path = serde_json_path::JsonPath::parse(&self.query);
-        path.map(|path| path.query(value).all()).unwrap_or_default()
-    }
-}
-
-impl FromStr for JsonPath {
-    type Err = JsonPathError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |reason: &str| JsonPathError {
-            path: crate::text::line(text, 80),
-            reason: crate::text::line(reason, 120),
-        };
-        if text.len() > MAX_TEXT_BYTES {
-            return Err(invalid("it is too long"));
-        }
-        // Each descendant segment or filter can multiply the work by the size of the document.
-        if text.matches("..").count() > 1 || text.matches('?').count() > 2 {
-            return Err(invalid("it may contain at most one `..` and two filters"));
-        }
-        match serde_json_path::JsonPath::parse(text) {
-            Ok(_) => Ok(Self {
-                query: text.to_owned(),
-                added: assertion::AddedFields::default(),
-            }),
-            Err(error) => Err(invalid(error.message())),
-        }
-    }
-}
-
-impl fmt::Display for JsonPath {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.query)
-    }
-}
-
-impl Serialize for JsonPath {
-    fn serialize<S: serde::Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        out.serialize_str(&self.query)
-    }
-}
-
-impl<'de> Deserialize<'de> for JsonPath {
-    fn deserialize<D: serde::Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(input)?;
-        text.parse().map_err(serde::de::Error::custom)
-    }
-}
-
-impl JsonSchema for JsonPath {
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "JsonPath".into()
-    }
-
-    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        schemars::json_schema!({ "type": "string", "pattern": r"^\$" })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
-
-    /// Uses the example from RFC 9535 §1.5.
-    #[test]
-    fn paths_match_the_rfc_example() {
-        let store = json!({ "store": { "book": [
-            { "author": "Nigel Rees", "price": 8.95 },
-            { "author": "Evelyn Waugh", "price": 12.99 },
-        ], "bicycle": { "price": 399 } } });
-        let find = |path: &str| {
-            let path: JsonPath = path.parse().unwrap();
-            path.find(&store).into_iter().cloned().collect::<Vec<_>>()
-        };
-        assert_eq!(
-            find("$.store.book[*].author"),
-            [json!("Nigel Rees"), json!("Evelyn Waugh")]
-        );
-        assert_eq!(find("$.store.book[-1].price"), [json!(12.99)]);
-        assert_eq!(find("$..book[?@.price<10].author"), [json!("Nigel Rees")]);
-        assert_eq!(find("$.nothing"), Vec::<Value>::new());
-        let error = "store".parse::<JsonPath>().unwrap_err().to_string();
-        assert!(error.contains("`store` is not a valid JSONPath"), "{error}");
-    }
 
     #[test]
     fn invalid_expectations_are_reported_by_field() {

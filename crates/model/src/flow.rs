@@ -28,11 +28,7 @@ pub fn problems(calls: &[CallSpec]) -> Vec<FieldError> {
                 problems.push(FieldError::new(format!("/calls/{n}/arguments"), detail));
             }
         }
-        let count = call
-            .arguments
-            .values()
-            .map(count_placeholders)
-            .sum::<usize>();
+        let count = placeholders(&call.arguments).len();
         if count > MAX_PLACEHOLDERS {
             let detail = format!("has {count} placeholders; the limit is {MAX_PLACEHOLDERS}");
             problems.push(FieldError::new(format!("/calls/{n}/arguments"), detail));
@@ -101,32 +97,26 @@ pub fn repeatable(calls: &[CallSpec]) -> Vec<bool> {
 /// Returns the names of the placeholders in `arguments`.
 #[must_use]
 pub fn names(arguments: &Map<String, Value>) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
+    let names = placeholders(arguments).into_iter();
+    names.map(str::to_owned).collect()
+}
+
+/// Returns the name in each placeholder, including repeated ones.
+#[must_use]
+pub fn placeholders(arguments: &Map<String, Value>) -> Vec<&str> {
+    let mut found = Vec::new();
     for value in arguments.values() {
         collect(value, &mut found);
     }
     found
 }
 
-/// Counts the placeholders in `value`, including repeated ones.
-fn count_placeholders(value: &Value) -> usize {
-    match value {
-        Value::String(text) => {
-            let parts = parts(text).into_iter();
-            parts.filter(|part| matches!(part, Part::Name(_))).count()
-        }
-        Value::Array(items) => items.iter().map(count_placeholders).sum(),
-        Value::Object(members) => members.values().map(count_placeholders).sum(),
-        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
-    }
-}
-
-fn collect(value: &Value, found: &mut BTreeSet<String>) {
+fn collect<'a>(value: &'a Value, found: &mut Vec<&'a str>) {
     match value {
         Value::String(text) => {
             for part in parts(text) {
                 if let Part::Name(name) = part {
-                    found.insert(name.to_owned());
+                    found.push(name);
                 }
             }
         }
@@ -187,17 +177,16 @@ fn parts(text: &str) -> Vec<Part<'_>> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("{{") {
-        let Some((name, remainder)) = after.split_once("}}") else {
-            break;
-        };
-        if !is_id(name) {
+        // A name has no braces, so the search for its end does not pass the next placeholder.
+        let (name, closing) = after.split_at(after.find(['{', '}']).unwrap_or(after.len()));
+        let (Some(remainder), true) = (closing.strip_prefix("}}"), is_id(name)) else {
             // Not a valid name. Leave the braces alone, as they may belong to another template
             // syntax.
             let end = before.len() + 2;
             parts.push(Part::Text(&rest[..end]));
             rest = &rest[end..];
             continue;
-        }
+        };
         if !before.is_empty() {
             parts.push(Part::Text(before));
         }

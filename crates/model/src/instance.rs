@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::expect::JsonPath;
+use crate::expect::budget::PathBudget;
+use crate::expect::path::instance_name;
 use crate::monitor::FieldError;
 
 /// Maximum length of an instance name, in characters. Longer names are truncated.
@@ -55,15 +57,11 @@ impl InstanceSpec {
 }
 
 /// Returns the first value that `path` selects as an escaped, truncated instance name. Returns
-/// `None` unless that value is a non-empty string, a number or a boolean.
+/// `None` unless that value is a non-empty string, a number or a boolean, or if the path exceeds a
+/// probe's limit.
 #[must_use]
 pub fn name(path: &JsonPath, value: &Value) -> Option<String> {
-    let text = match path.find(value).first()? {
-        Value::String(text) => text.clone(),
-        found @ (Value::Number(_) | Value::Bool(_)) => found.to_string(),
-        Value::Null | Value::Array(_) | Value::Object(_) => return None,
-    };
-    Some(crate::text::line(text.trim(), MAX_NAME)).filter(|name| !name.is_empty())
+    instance_name(path, value, &mut PathBudget::default())
 }
 
 /// Adds `name` to `names`, unless it is already present or the list is full.

@@ -89,7 +89,10 @@ pub mod internal {
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
     pub use crate::client::{is_old_revision, lacks_legacy_era};
     pub use crate::durations::{backoff, long_duration, short_duration};
-    pub use crate::expect::assertion::{broken_in_body, describe_assertion, written_assertion};
+    pub use crate::expect::assertion::{describe_assertion, written_assertion};
+    pub use crate::expect::budget::{OverLimit, PathBudget};
+    pub use crate::expect::check::{Checked, check_body, check_result};
+    pub use crate::expect::path::{capture, instance_name};
     pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;
     pub use crate::legacy::{read_summary, without_codes};

@@ -1,6 +1,7 @@
 //! Fetches a plain HTTP health endpoint concurrently with the probe, so that its status can be
 //! compared with the MCP result.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,8 +11,10 @@ use http::header::{ACCEPT, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 use mcp::{ExchangeId, Head};
 use model::expect::HealthSpec;
+use model::internal::{Checked, PathBudget, check_body};
 use model::report::HealthReport;
 use model::{Phase, Reason, instance};
+use serde_json::Value;
 use tokio::sync::mpsc;
 
 use crate::clock::now;
@@ -26,8 +29,15 @@ const MAX_BYTES: usize = 64 << 10;
 /// Capacity of the event queue.
 const EVENT_QUEUE: usize = 16;
 
+/// The result of a health check.
+pub(crate) struct Health {
+    pub(crate) report: HealthReport,
+    /// Whether the check did not pass only because an assertion exceeded a limit of the prober.
+    pub(crate) is_over_limit: bool,
+}
+
 /// Runs the health check within the step timeout. Returns `None` if the job has no health check.
-pub(crate) async fn check(dialer: &Dialer, job: &Job, secrets: &[String]) -> Option<HealthReport> {
+pub(crate) async fn check(dialer: &Dialer, job: &Job, secrets: &[String]) -> Option<Health> {
     let spec = job.health.as_ref()?;
     let mut response = HealthResponse::default();
     let timeout = job.plan.step_timeout;
@@ -40,10 +50,11 @@ pub(crate) async fn check(dialer: &Dialer, job: &Job, secrets: &[String]) -> Opt
             response.record_timeout(timeout);
         }
     }
-    let mut report = response.report(job, spec);
+    let mut health = response.report(job, spec);
+    let report = &mut health.report;
     let texts = report.detail.iter_mut().chain(&mut report.instance);
     texts.for_each(|text| redact::text(text, secrets));
-    Some(report)
+    Some(health)
 }
 
 /// Returns the endpoint and network settings for the health URL.
@@ -187,30 +198,35 @@ impl HealthResponse {
         self.fault = Some((reason, detail));
     }
 
-    fn report(self, job: &Job, spec: &HealthSpec) -> HealthReport {
-        let body = || serde_json::from_slice(&self.body).ok();
+    fn report(self, job: &Job, spec: &HealthSpec) -> Health {
+        let body = LazyCell::new(|| serde_json::from_slice::<Value>(&self.body).ok());
         let path = job
             .plan
             .instance
             .health
             .as_ref()
             .filter(|_| !self.is_truncated);
-        let name = path.and_then(|path| instance::name(path, &body()?));
+        let name = path.and_then(|path| instance::name(path, body.as_ref()?));
         let wall = job.wall.duration_since(jiff::Timestamp::UNIX_EPOCH);
         let wall = Duration::try_from(wall).ok();
         let error_head = self.head.as_ref().filter(|head| !head.is_success());
         let retry_after = error_head.and_then(|head| mcp::retry_after(head, wall));
         let status = self.head.as_ref().map(|head| head.status.as_u16());
-        let (reason, problem) = match &self.fault {
-            Some((reason, detail)) => (Some(*reason), Some(detail.clone())),
-            None => (None, self.problem(spec, status)),
+        let (reason, checked) = match &self.fault {
+            Some((reason, detail)) => (Some(*reason), Checked::Failed(detail.clone())),
+            None => (None, self.evaluate(spec, status, || body.as_ref())),
+        };
+        let is_over_limit = matches!(checked, Checked::NotChecked(_));
+        let problem = match checked {
+            Checked::Passed => None,
+            Checked::Failed(detail) | Checked::NotChecked(detail) => Some(detail),
         };
         let phases_us: BTreeMap<Phase, u64> = self
             .spent
             .iter()
             .map(|(phase, spent)| (*phase, u64::try_from(spent.as_micros()).unwrap_or(u64::MAX)))
             .collect();
-        HealthReport {
+        let report = HealthReport {
             url: spec.url.clone(),
             passed: problem.is_none(),
             http_status: status,
@@ -220,10 +236,19 @@ impl HealthResponse {
             instance: name,
             total_us: phases_us.values().sum(),
             phases_us,
+        };
+        Health {
+            report,
+            is_over_limit,
         }
     }
 
-    fn problem(&self, spec: &HealthSpec, status: Option<u16>) -> Option<String> {
+    fn evaluate<'a>(
+        &self,
+        spec: &HealthSpec,
+        status: Option<u16>,
+        body: impl FnOnce() -> Option<&'a Value>,
+    ) -> Checked {
         let status = status.unwrap_or_default();
         let is_expected = match spec.status {
             Some(wanted) => status == wanted,
@@ -231,22 +256,20 @@ impl HealthResponse {
         };
         if !is_expected {
             let wanted = spec.status.map_or("2xx".to_owned(), |s| s.to_string());
-            return Some(format!(
+            return Checked::Failed(format!(
                 "the health endpoint returned {status}, expected {wanted}"
             ));
         }
         if spec.assertions.is_empty() {
-            return None;
+            return Checked::Passed;
         }
         if self.is_truncated {
-            return Some(format!("the body is larger than {MAX_BYTES} bytes"));
+            return Checked::Failed(format!("the body is larger than {MAX_BYTES} bytes"));
         }
-        let Ok(body) = serde_json::from_slice(&self.body) else {
+        let Some(body) = body() else {
             let shown = model::text::line_of_bytes(self.body.trim_ascii(), 80);
-            return Some(format!("the body is not valid JSON: {shown}"));
+            return Checked::Failed(format!("the body is not valid JSON: {shown}"));
         };
-        spec.assertions
-            .iter()
-            .find_map(|assertion| model::internal::broken_in_body(assertion, &body))
+        check_body(&spec.assertions, body, &mut PathBudget::default())
     }
 }

@@ -15,6 +15,7 @@ use crate::access::{self, Access};
 use crate::addresses::Comparison;
 use crate::client_check::ClientSupport;
 use crate::clock::now;
+use crate::health::Health;
 use crate::http3_probe;
 use crate::job::Job;
 use crate::observer::Facts;
@@ -73,7 +74,7 @@ pub(crate) struct Probed {
     pub(crate) sequence: Box<Sequence>,
     pub(crate) facts: Facts,
     pub(crate) received_bytes: u64,
-    pub(crate) health: Option<HealthReport>,
+    pub(crate) health: Option<Health>,
     /// The result of the HTTP/3 probe, if one was run.
     pub(crate) http3: Option<Http3Report>,
     /// The authorization results.
@@ -136,7 +137,8 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
 pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
-    let (plan, facts, health) = (probed.plan, probed.facts, probed.health);
+    let (plan, facts) = (probed.plan, probed.facts);
+    let health = probed.health.map(|health| health.report);
     let arguments = mcp::internal::sent_arguments(&probed.sequence);
     let (mut findings, outcome) = probed.sequence.finish();
     let raw = mcp::internal::take_failing_response(&mut findings);
@@ -298,16 +300,21 @@ fn instances(
     named
 }
 
-fn check_health(health: Option<&HealthReport>, sequence: &mut Sequence) {
+fn check_health(health: Option<&Health>, sequence: &mut Sequence) {
     // The prober's own fault says nothing about the endpoint.
-    let is_judged = |result: &&HealthReport| result.reason != Some(model::Reason::ProberInternal);
-    let Some(result) = health.filter(is_judged) else {
+    let is_judged = |health: &&Health| health.report.reason != Some(model::Reason::ProberInternal);
+    let Some(health) = health.filter(is_judged) else {
         return;
     };
+
     let (id, step) = (CheckId::HealthExpected, Step::Close);
-    let detail = result.detail.as_deref().unwrap_or_default();
+    let detail = health.report.detail.as_deref().unwrap_or_default();
     let findings = sequence.findings_mut();
-    findings.demand(result.passed, id, step, detail);
+    if health.is_over_limit {
+        findings.leave_unchecked(id, step, detail);
+    } else {
+        findings.demand(health.report.passed, id, step, detail);
+    }
 }
 
 /// Returns the negotiation result to cache. There is none if `server/discover` breaks a client,

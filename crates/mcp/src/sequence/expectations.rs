@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use model::internal::quote_result;
+use model::internal::{Checked, check_result, quote_result};
 use model::{CheckId, Era, Reason, Severity, Step, json_schema};
 use serde_json::Value;
 
@@ -44,18 +44,7 @@ impl Sequence {
         let (id, step) = (CheckId::CallExpected, Step::ToolsCall);
         // Capture first, even if the result is wrong. Cleanup calls need these values to delete
         // whatever the call created.
-        let mut missing = None;
-        for (name, path) in &call.capture {
-            let found = path.find(result).first().copied();
-            let fits = |value: &&Value| value.to_string().len() <= model::flow::MAX_CAPTURE_BYTES;
-            if let Some(value) = found.filter(fits) {
-                self.captured.insert(name.clone(), value.clone());
-            } else if missing.is_none() {
-                missing = Some(format!(
-                    "cannot capture `{name}`: {path} matches nothing, or the value is too large"
-                ));
-            }
-        }
+        let missing = self.capture_values(result);
 
         if self.fails_on_error_result
             && let Some(error) = kept.error()
@@ -65,39 +54,40 @@ impl Sequence {
         }
         self.findings.call_results.push(kept);
 
-        let (mut problem, mut is_validated) = (None, true);
-        if let Some(schema) = &call.expect.schema {
-            let content = result.get("structuredContent").unwrap_or(&Value::Null);
-            match json_schema::conforms(schema, content) {
-                Some(validation) => {
-                    problem = validation
-                        .err()
-                        .map(|error| format!("structuredContent: {error}"))
-                }
-                None => is_validated = false,
+        match self.check_call_expectations(result) {
+            Checked::Failed(detail) if self.plan.severity(id) == Severity::Fail => {
+                return Err(Fault::new(Reason::ToolOutputInvalid, id, detail));
             }
-        }
-        let mut assertions = call.expect.assertions.iter();
-        problem = problem.or_else(|| assertions.find_map(|one| one.broken(result)));
-        if problem.is_none() && !is_validated {
-            // The prober's limits are not the tool's fault, but the expectation was not verified
-            // either, so the probe is degraded.
-            let detail =
-                "structuredContent or its schema is too large or complex for a probe to validate";
-            let findings = &mut self.findings;
-            findings.violate_mildly(id, Severity::Degrade, step, detail);
-            return require_captures(missing);
-        }
-        if has_assertion {
-            match problem {
-                Some(detail) if self.plan.severity(id) == Severity::Fail => {
-                    return Err(Fault::new(Reason::ToolOutputInvalid, id, detail));
-                }
-                Some(detail) => self.findings.violate(id, step, detail),
-                None => self.findings.pass(id),
+            Checked::Failed(detail) => self.findings.violate(id, step, detail),
+            Checked::NotChecked(detail) => {
+                let detail = self.with_call_number(detail);
+                self.findings.leave_unchecked(id, step, detail);
             }
+            Checked::Passed if has_assertion => self.findings.pass(id),
+            Checked::Passed => {}
         }
         require_captures(missing)
+    }
+
+    /// Evaluates the current call's schema and assertions.
+    fn check_call_expectations(&mut self, result: &Value) -> Checked {
+        let expect = &self.plan.calls[self.next_call].expect;
+        let content = &result["structuredContent"];
+        let validation = match &expect.schema {
+            Some(schema) => json_schema::conforms(schema, content),
+            None => Some(Ok(())),
+        };
+        if let Some(Err(error)) = &validation {
+            return Checked::Failed(format!("structuredContent: {error}"));
+        }
+
+        match check_result(&expect.assertions, result, &mut self.path_budget) {
+            Checked::Passed if validation.is_none() => Checked::NotChecked(
+                "structuredContent or its schema is too large or complex for a probe to validate"
+                    .to_owned(),
+            ),
+            checked => checked,
+        }
     }
 
     /// After a failure, starts the next cleanup call whose captured values are all available. If
@@ -114,6 +104,7 @@ impl Sequence {
                     && names
                         .iter()
                         .all(|name| sequence.captured.contains_key(name))
+                    && names.is_disjoint(&sequence.uncaptured)
             })
         };
         // If no tool was called, there is nothing to clean up.

@@ -3,6 +3,7 @@
 //! Instance names come from JSON paths that the user configures. A modern server includes its
 //! version in every result (2026-07-28 basic, `_meta`).
 
+use model::internal::instance_name;
 use model::report::ServerInfo;
 use model::{CheckId, Step, instance};
 use serde_json::Value;
@@ -15,12 +16,13 @@ impl Sequence {
     pub(super) fn identify(&mut self, step: Step, result: &Value) {
         let spec = &self.plan.instance;
         let info = results::server_info_value(step, result);
-        let from_server_info = spec.server.as_ref().zip(info);
-        let from_server_info = from_server_info.and_then(|(path, info)| instance::name(path, info));
-        let from_result = spec.result.as_ref().filter(|_| step == Step::ToolsCall);
-        let from_result = from_result.and_then(|path| instance::name(path, result));
-        for name in from_server_info.into_iter().chain(from_result) {
-            instance::add(&mut self.findings.instances, name);
+        let call_result = (step == Step::ToolsCall).then_some(result);
+        for (path, document) in [(&spec.server, info), (&spec.result, call_result)] {
+            if let (Some(path), Some(document)) = (path, document)
+                && let Some(name) = instance_name(path, document, &mut self.path_budget)
+            {
+                instance::add(&mut self.findings.instances, name);
+            }
         }
         if let Some(reported) = results::server_info(info) {
             self.compare_server(step, reported);

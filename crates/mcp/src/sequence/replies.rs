@@ -172,7 +172,7 @@ impl Sequence {
                     }),
                     CallOutcome::Done => {
                         self.check_call_result(result)?;
-                        self.next_call += 1;
+                        self.advance_call();
                         self.input_rounds = 0;
                         Ok(Next::Done(None))
                     }

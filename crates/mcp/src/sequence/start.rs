@@ -1,6 +1,6 @@
 //! Creates a sequence and chooses its first request.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
 
@@ -116,6 +116,8 @@ impl Sequence {
             called: Vec::new(),
             input_rounds: 0,
             captured: BTreeMap::new(),
+            uncaptured: BTreeSet::new(),
+            path_budget: model::internal::PathBudget::default(),
             trials: VecDeque::new(),
             skips_trials: false,
             reads: options.reads.clone(),

@@ -20,6 +20,7 @@ mod latency;
 mod listener;
 mod optional;
 mod origins;
+mod path_limits;
 mod redirects;
 mod refusals;
 mod rejections;

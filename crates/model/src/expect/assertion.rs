@@ -5,6 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::JsonPath;
+use super::budget::PathBudget;
+use super::check::{Checked, check_result};
 use super::condition::{Condition, Conditions, Document};
 
 /// The `path` beside a `json_path`. Released programs expect every assertion to have one.
@@ -109,7 +111,7 @@ impl TryFrom<AssertionFields> for Assertion {
             (Some(path), None) => (path, Document::Whole),
             (None, Some(path)) => (path, Document::Json),
             (None, None) => return Err("has no path; add `json_path` or `path`"),
-            (Some(whole), Some(path)) if whole.query == WHOLE => (path, Document::Json),
+            (Some(whole), Some(path)) if whole.as_str() == WHOLE => (path, Document::Json),
             (Some(_), Some(_)) => return Err("has both `path` and `json_path`; remove one"),
         };
         path.added = AddedFields {
@@ -195,20 +197,16 @@ impl Assertion {
 
     /// Evaluates the assertion against a tool's result. Returns a description of the first violation,
     /// or `None` if the assertion passes. Values in the description are truncated.
+    ///
+    /// An assertion that exceeds a probe's limits does not pass. Its description names the limit.
     #[must_use]
     pub fn broken(&self, value: &Value) -> Option<String> {
-        let conditions = self.conditions();
-        let violation = conditions.violation_in_result(value)?;
-        Some(super::words::violation(&conditions, &violation))
+        let assertions = std::slice::from_ref(self);
+        match check_result(assertions, value, &mut PathBudget::default()) {
+            Checked::Passed => None,
+            Checked::Failed(detail) | Checked::NotChecked(detail) => Some(detail),
+        }
     }
-}
-
-/// Like [`Assertion::broken`], for the JSON of a health endpoint. Both kinds of path read all of it.
-#[must_use]
-pub fn broken_in_body(assertion: &Assertion, body: &Value) -> Option<String> {
-    let conditions = assertion.conditions();
-    let violation = conditions.violation(body)?;
-    Some(super::words::violation(&conditions, &violation))
 }
 
 /// Returns the JSON that a person would write, without the `path` beside a `json_path`.

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::JsonPath;
-use crate::tool_result::wrapped_text;
+use super::budget::{Meter, OverLimit};
+use super::path::equal;
+use super::result_json::ResultJson;
 
 /// The conditions that each value at a path must meet.
 pub(super) struct Conditions<'a> {
@@ -40,128 +42,105 @@ pub(super) enum Condition<'a> {
 /// How an assertion failed, with the value that shows it.
 pub(super) enum Violation<'a> {
     /// The result has no JSON.
-    NoJson(Value),
+    NoJson(&'a Value),
     /// The path selects nothing. The value is the nearest one that would enclose it.
-    Missing(Value),
+    Missing(&'a Value),
     /// A selected value does not meet the condition.
-    Unmet(Condition<'a>, Value),
+    Unmet(Condition<'a>, &'a Value),
 }
 
 impl<'a> Conditions<'a> {
     /// Returns the first violation in a tool's result.
-    pub(super) fn violation_in_result(&self, result: &Value) -> Option<Violation<'a>> {
+    pub(super) fn violation_in_result(
+        &self,
+        json: &'a ResultJson<'_>,
+        meter: &Meter,
+    ) -> Result<Option<Violation<'a>>, OverLimit> {
         match self.document {
-            Document::Whole => self.violation(result),
-            Document::Json => match self.json_of(result) {
-                Some(json) => self.violation(&json),
-                None => Some(Violation::NoJson(result.clone())),
+            Document::Whole => self.violation(json.result, meter),
+            Document::Json => match json.document(self.path, meter)? {
+                Some(document) => self.violation(document, meter),
+                None => Ok(Some(Violation::NoJson(json.result))),
             },
         }
     }
 
-    fn json_of<'r>(&self, result: &'r Value) -> Option<Cow<'r, Value>> {
-        let parse = |text: &str| serde_json::from_str(text).ok().map(Cow::Owned);
-        let structured = &result["structuredContent"];
-        if structured.is_null() {
-            let blocks = result["content"].as_array()?;
-            return blocks
-                .iter()
-                .find_map(|block| parse(block["text"].as_str()?));
-        }
-
-        let Some(text) = wrapped_text(result) else {
-            return Some(Cow::Borrowed(structured));
-        };
-        let inner: Option<Cow<'r, Value>> = parse(text);
-        let selects = |json: &Value| !self.path.find(json).is_empty();
-        if selects(structured) && !inner.as_deref().is_some_and(selects) {
-            return Some(Cow::Borrowed(structured));
-        }
-        inner
-    }
-
     /// Returns the first violation in `document`.
-    pub(super) fn violation(&self, document: &Value) -> Option<Violation<'a>> {
-        let found = self.path.find(document);
+    pub(super) fn violation(
+        &self,
+        document: &'a Value,
+        meter: &Meter,
+    ) -> Result<Option<Violation<'a>>, OverLimit> {
+        let found = self.path.all(document, meter)?;
         if self.all.contains(&Condition::Absent) {
-            let value = *found.first()?;
-            return Some(Violation::Unmet(Condition::Absent, value.clone()));
+            let present = |value| Violation::Unmet(Condition::Absent, value);
+            return Ok(found.first().copied().map(present));
         }
         if found.is_empty() {
-            return Some(Violation::Missing(enclosing(self.path, document).clone()));
+            let enclosing = self.path.enclosing(document, meter);
+            return Ok(Some(Violation::Missing(enclosing)));
         }
 
         let mut first: Option<(usize, Condition<'_>)> = None;
         for condition in &self.all {
             let before = first.map_or(found.len(), |(index, _)| index);
-            if let Some(index) = condition.first_violator(&found[..before], document) {
-                first = Some((index, *condition));
+            match condition.first_violator(&found[..before], document, meter) {
+                Ok(Some(index)) => first = Some((index, *condition)),
+                Err(limit) if first.is_none() => return Err(limit),
+                // A violation is certain even if the search for an earlier one is too costly.
+                Ok(None) | Err(_) => {}
             }
         }
-        let (index, condition) = first?;
-        Some(Violation::Unmet(condition, found[index].clone()))
+        Ok(first.map(|(index, condition)| Violation::Unmet(condition, found[index])))
     }
-}
-
-/// Returns the value of the longest start of `path` that selects one. A filter ends the search.
-fn enclosing<'v>(path: &JsonPath, document: &'v Value) -> &'v Value {
-    if path.as_str().contains('?') || path.as_str().contains("..") {
-        return document;
-    }
-
-    let mut starts = path.as_str().rmatch_indices(['.', '[']);
-    let found = starts.find_map(|(end, _)| {
-        let start: JsonPath = path.as_str()[..end].parse().ok()?;
-        start.find(document).first().copied()
-    });
-    found.unwrap_or(document)
 }
 
 impl Condition<'_> {
     /// Returns the index of the first of `values` that does not meet the condition.
-    fn first_violator(self, values: &[&Value], document: &Value) -> Option<usize> {
-        let first_at = |path: &JsonPath| path.find(document).first().copied();
-        let unless = |holds: &dyn Fn(&Value) -> bool| values.iter().position(|value| !holds(value));
+    fn first_violator(
+        self,
+        values: &[&Value],
+        document: &Value,
+        meter: &Meter,
+    ) -> Result<Option<usize>, OverLimit> {
+        let unless = |holds: &dyn Fn(&Value) -> Result<bool, OverLimit>| {
+            for (index, value) in values.iter().enumerate() {
+                meter.charge_step()?;
+                if !holds(value)? {
+                    return Ok(Some(index));
+                }
+            }
+            Ok(None)
+        };
+
         match self {
-            Self::Exists => None,
-            Self::Absent => unless(&|_| false),
-            Self::Equals(expected) => unless(&|value| equal(value, expected)),
-            Self::Contains(part) => unless(&|value| as_text(value).contains(part)),
-            Self::NotContains(part) => unless(&|value| !as_text(value).contains(part)),
-            Self::Min(min) => unless(&|value| value.as_f64().is_some_and(|number| number >= min)),
-            Self::Max(max) => unless(&|value| value.as_f64().is_some_and(|number| number <= max)),
-            Self::EqualsPath(path) => match first_at(path) {
-                Some(other) => Condition::Equals(other).first_violator(values, document),
-                None => unless(&|_| false),
+            Self::Exists => Ok(None),
+            Self::Absent => unless(&|_| Ok(false)),
+            Self::Equals(expected) => unless(&|value| equal(value, expected, meter)),
+            Self::Contains(part) => unless(&|value| contains(value, part, meter)),
+            Self::NotContains(part) => unless(&|value| Ok(!contains(value, part, meter)?)),
+            Self::Min(min) => unless(&|value| Ok(value.as_f64().is_some_and(|found| found >= min))),
+            Self::Max(max) => unless(&|value| Ok(value.as_f64().is_some_and(|found| found <= max))),
+            Self::EqualsPath(path) => match path.first(document, meter)? {
+                Some(other) => Condition::Equals(other).first_violator(values, document, meter),
+                None => unless(&|_| Ok(false)),
             },
-            Self::MinPath(path) => match first_at(path).and_then(Value::as_f64) {
-                Some(min) => Self::Min(min).first_violator(values, document),
-                None => unless(&|_| false),
+            Self::MinPath(path) => match path.first(document, meter)?.and_then(Value::as_f64) {
+                Some(min) => Self::Min(min).first_violator(values, document, meter),
+                None => unless(&|_| Ok(false)),
             },
         }
     }
 }
 
-/// Returns the contents of a string, or the JSON text of any other value.
-fn as_text(value: &Value) -> String {
-    value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned)
-}
+/// Searches the contents of a string, or the JSON text of any other value.
+fn contains(value: &Value, part: &str, meter: &Meter) -> Result<bool, OverLimit> {
+    let text = match value.as_str() {
+        Some(text) => Cow::Borrowed(text),
+        None => Cow::Owned(meter.serialize(value)?),
+    };
 
-/// Compares JSON values, treating numbers such as 1 and 1.0 as equal.
-fn equal(a: &Value, b: &Value) -> bool {
-    match (a, b) {
-        (Value::Number(a), Value::Number(b)) => a == b || a.as_f64() == b.as_f64(),
-        (Value::Array(a), Value::Array(b)) => {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| equal(a, b))
-        }
-        (Value::Object(a), Value::Object(b)) => {
-            let same = |(name, value): (&String, &Value)| {
-                b.get(name).is_some_and(|other| equal(value, other))
-            };
-            a.len() == b.len() && a.iter().all(same)
-        }
-        _ => a == b,
-    }
+    meter.charge_text(&text)?;
+    meter.charge_text(part)?;
+    Ok(text.contains(part))
 }

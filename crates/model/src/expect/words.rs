@@ -1,7 +1,8 @@
 //! States assertions and their failures in words.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use super::budget::OverLimit;
 use super::condition::{Condition, Conditions, Document, Violation};
 use crate::text::line;
 use crate::tool_result::{TEXT_PATH, describes_error, quote_result};
@@ -27,6 +28,17 @@ pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) 
             format!("{subject} is {}, expected it {expected}", quote(value))
         }
     }
+}
+
+/// Describes why the assertion with this number, from 1, has no outcome.
+pub(super) fn not_checked(number: usize, limit: OverLimit) -> String {
+    let fix = match limit {
+        OverLimit::PathSteps | OverLimit::SharedSteps | OverLimit::CapturedValues => {
+            "simplify the path"
+        }
+        OverLimit::JsonValues => "use `path`",
+    };
+    format!("assertion {number} was not checked: {limit}; {fix}, or ask for a smaller result")
 }
 
 /// Describes what an assertion requires.
@@ -136,8 +148,8 @@ fn outline(value: &Value) -> String {
         Value::Object(members)
             if !members.is_empty() && !value["content"][0]["text"].is_string() =>
         {
-            let mut shown = members.clone();
-            shown.retain(|name, _| describes_error(name));
+            let shown = members.iter().filter(|(name, _)| describes_error(name));
+            let shown = Map::from_iter(shown.map(|(name, member)| (name.clone(), member.clone())));
             if !shown.is_empty() {
                 return quote(&shown.into());
             }

@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::expect::check::check_body;
 
 const ERROR: &str = "Error: could not connect to database";
 
@@ -56,7 +57,9 @@ fn json_path_reads_structured_content_or_else_the_first_json_text() {
     ] {
         assert_eq!(is_ok.broken(&result).is_none(), passes, "{result}");
     }
-    assert_eq!(broken_in_body(&is_ok, &json!({ "status": "ok" })), None);
+    let body = json!({ "status": "ok" });
+    let checked = check_body(&[is_ok], &body, &mut PathBudget::default());
+    assert_eq!(checked, Checked::Passed);
 }
 
 #[test]

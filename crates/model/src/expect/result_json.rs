@@ -1,0 +1,77 @@
+//! Finds the JSON in a tool's result that a `json_path` reads.
+
+use std::cell::OnceCell;
+
+use serde_json::Value;
+
+use super::JsonPath;
+use super::budget::{Meter, OverLimit};
+use crate::json::{self, Refused};
+use crate::tool_result::wrapped_text;
+
+/// A result whose text is parsed at most once, for all its assertions.
+pub(super) struct ResultJson<'r> {
+    pub(super) result: &'r Value,
+    wrapped_text: Option<&'r str>,
+    parsed: OnceCell<Result<Option<Value>, OverLimit>>,
+}
+
+impl<'r> ResultJson<'r> {
+    pub(super) fn new(result: &'r Value) -> Self {
+        Self {
+            result,
+            wrapped_text: wrapped_text(result),
+            parsed: OnceCell::new(),
+        }
+    }
+
+    /// Returns the structured content, or else the first text that is JSON. If the structured content
+    /// only wraps the text, returns the text's JSON, unless `path` selects a value only in the wrapper.
+    pub(super) fn document(
+        &self,
+        path: &JsonPath,
+        meter: &Meter,
+    ) -> Result<Option<&Value>, OverLimit> {
+        let structured = &self.result["structuredContent"];
+        if structured.is_null() {
+            return self.json_of_text();
+        }
+        if self.wrapped_text.is_none() {
+            return Ok(Some(structured));
+        }
+
+        let inner = self.json_of_text()?;
+        if path.first(structured, meter)?.is_none() {
+            return Ok(inner);
+        }
+        match inner {
+            Some(inner) if path.first(inner, meter)?.is_some() => Ok(Some(inner)),
+            Some(_) | None => Ok(Some(structured)),
+        }
+    }
+
+    fn json_of_text(&self) -> Result<Option<&Value>, OverLimit> {
+        match self.parsed.get_or_init(|| self.parse_text()) {
+            Ok(parsed) => Ok(parsed.as_ref()),
+            Err(limit) => Err(*limit),
+        }
+    }
+
+    fn parse_text(&self) -> Result<Option<Value>, OverLimit> {
+        // The result stays in memory, so both trees share one budget.
+        let budget = json::BUDGET.saturating_sub(json::weight(self.result).0);
+        let blocks = self.result["content"].as_array().into_iter().flatten();
+        let texts = blocks.filter_map(|block| block["text"].as_str());
+        let candidates = self.wrapped_text.map_or(usize::MAX, |_| 1);
+
+        // Broken JSON must fail its assertions even if it is too large to parse.
+        for text in texts.take(candidates).filter(|text| json::is_whole(text)) {
+            match json::parse_within(text.as_bytes(), budget) {
+                Ok(parsed) => return Ok(Some(parsed)),
+                Err(Refused::TooLarge) => return Err(OverLimit::JsonValues),
+                Err(Refused::Syntax) => {}
+            }
+        }
+        Ok(None)
+    }
+}
