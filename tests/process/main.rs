@@ -13,6 +13,7 @@ mod channels;
 mod cluster;
 mod compatibility;
 mod consumers;
+mod costly_targets;
 mod crash;
 mod demo;
 mod deploy;
