@@ -11,4 +11,5 @@ pub(crate) mod operations;
 pub(crate) mod probe_facts;
 pub(crate) mod reader;
 pub(crate) mod summaries;
+pub(crate) mod transition_row;
 mod wall_times;

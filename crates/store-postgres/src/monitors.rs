@@ -8,29 +8,28 @@ use vault::Keyring;
 
 use crate::error::corrupt;
 use crate::sql::{Columns as _, Statement, sql};
-use crate::{PostgresStore, database, entries, keys};
+use crate::{PostgresStore, database, entries, keys, watcher};
 
 /// Maximum number of monitors that one statement of [`all`] reads.
 const PAGE_SIZE: usize = 2000;
 
 /// Implements [`store::Store::commit_monitor`].
 ///
-/// The counter's lock serialises all changes to monitors. The monitor's row is locked before the
-/// entries and the feed, because a transition locks that row and then the feed.
+/// The counter's lock serialises all changes to monitors.
 pub(crate) async fn commit(
     store: &PostgresStore,
     id: &MonitorId,
     write: MonitorWrite,
     transaction: Transaction,
 ) -> Result<MonitorCommit, StoreError> {
+    if write.is_delete() {
+        return delete(store, id, write.feed_row(), transaction).await;
+    }
+
     let mut open = entries::begin(store, &transaction).await?;
-    let (put, existed) = if write.is_delete() {
-        (None, !open.run(deletion(id)).await?.is_empty())
-    } else {
-        let (stored, generation) = lock(&mut open, store, id).await?;
-        let existed = stored.is_some();
-        (write.into_put(id, stored, generation), existed)
-    };
+    let (stored, generation) = lock(&mut open, store, id).await?;
+    let put = write.into_put(id, stored, generation);
+    let put = put.ok_or_else(|| StoreError::permanent("a put has no spec"))?;
     let mut statements = match entries::prepare(store, &mut open, &transaction).await? {
         Ok(statements) => statements,
         Err(conflict) => {
@@ -38,21 +37,84 @@ pub(crate) async fn commit(
             return Ok(MonitorCommit::Conflict(conflict));
         }
     };
-    let changed = put.as_ref().filter(|put| put.changed);
-    if let Some(put) = changed {
+    if put.changed {
         let monitor = std::slice::from_ref(&put.monitor);
         statements.push(upsert(store.shared.keys.ring(), monitor)?);
     }
-    if put.is_none() || changed.is_some() || !transaction.is_empty() {
+    if put.changed || !transaction.is_empty() {
         open.commit(statements).await?;
     } else {
         drop(statements);
         open.rollback().await;
     }
-    Ok(match put {
-        Some(put) => MonitorCommit::Put(Box::new(put)),
-        None => MonitorCommit::Deleted(existed),
-    })
+    Ok(MonitorCommit::Put(Box::new(put)))
+}
+
+/// Deletes a monitor with its ordinals and transitions, and appends `feed_row` if it existed.
+///
+/// The feed is locked after the entries, as a consumer does, and before the monitor's row, as a
+/// transition does.
+async fn delete(
+    store: &PostgresStore,
+    id: &MonitorId,
+    feed_row: Option<&[u8]>,
+    transaction: Transaction,
+) -> Result<MonitorCommit, StoreError> {
+    let mut open = entries::begin(store, &transaction).await?;
+    let lock_counter = sql("SELECT FROM parallax.counters WHERE name = 'generation' FOR UPDATE");
+    open.run(vec![lock_counter]).await?;
+    let mut statements = match entries::prepare(store, &mut open, &transaction).await? {
+        Ok(statements) => statements,
+        Err(conflict) => {
+            open.rollback().await;
+            return Ok(MonitorCommit::Conflict(conflict));
+        }
+    };
+
+    let of_monitor = |text: &'static str| sql(text).bind(id.as_str());
+    statements.extend([
+        // Waits for a transition that is being added, so that the next statements see it.
+        sql("SELECT FROM parallax.feed_state FOR UPDATE"),
+        of_monitor("SELECT FROM parallax.monitors WHERE id = $1 FOR UPDATE"),
+    ]);
+    if let Some(row) = feed_row {
+        statements.extend(append_to_feed(store, id, row));
+    }
+    statements.extend([
+        of_monitor("DELETE FROM parallax.ordinals WHERE monitor = $1"),
+        of_monitor("DELETE FROM parallax.transitions WHERE monitor = $1"),
+        of_monitor(
+            "DELETE FROM parallax.monitors WHERE id = $1 RETURNING (SELECT head FROM parallax.feed_state)",
+        ),
+    ]);
+
+    let deleted = open.commit(statements).await?;
+    if let Some(row) = deleted.first() {
+        watcher::raise(&store.shared.feed_head, row.number(0)?);
+    }
+    Ok(MonitorCommit::Deleted(!deleted.is_empty()))
+}
+
+/// Returns the statements that append a feed entry if the monitor exists. They issue its position as
+/// `parallax.add_transitions` does.
+fn append_to_feed<'a>(
+    store: &PostgresStore,
+    id: &'a MonitorId,
+    row: &'a [u8],
+) -> [Statement<'a>; 3] {
+    let append = sql("WITH issued AS (
+             UPDATE parallax.feed_state
+             SET head = greatest(head, reserved_through, parallax.now_us()) + 1, entries = entries + 1
+             WHERE EXISTS (SELECT FROM parallax.monitors WHERE id = $1) RETURNING head
+         )
+         INSERT INTO parallax.feed SELECT head, $1,
+             (SELECT coalesce(max(number), 0) + 1 FROM parallax.transitions WHERE monitor = $1), $2
+         FROM issued");
+    [
+        append.bind(id.as_str()).bind(row),
+        sql("SELECT parallax.trim_feed($1)").bind(store.shared.options.feed_capacity.max(1)),
+        sql("SELECT pg_notify('parallax', '')"),
+    ]
 }
 
 /// Implements [`store::Store::put_monitors`], with the locks in the order of [`commit`].
@@ -112,20 +174,6 @@ pub(crate) fn upsert<'a>(
         .bind_all(monitors.iter().map(|monitor| monitor.id.as_str()))
         .bind_all(monitors.iter().map(|monitor| monitor.generation))
         .bind_all(specs?))
-}
-
-/// Returns the statements that delete a monitor with its ordinals and transitions. The last one
-/// returns a row if the monitor existed.
-fn deletion(id: &MonitorId) -> Vec<Statement<'_>> {
-    let of_monitor = |text: &'static str| sql(text).bind(id.as_str());
-    vec![
-        sql("SELECT FROM parallax.counters WHERE name = 'generation' FOR UPDATE"),
-        // Waits for a transition that is being added, so that the next statements see it.
-        of_monitor("SELECT FROM parallax.monitors WHERE id = $1 FOR UPDATE"),
-        of_monitor("DELETE FROM parallax.ordinals WHERE monitor = $1"),
-        of_monitor("DELETE FROM parallax.transitions WHERE monitor = $1"),
-        of_monitor("DELETE FROM parallax.monitors WHERE id = $1 RETURNING true"),
-    ]
 }
 
 /// Returns a monitor, or `None` if it does not exist.

@@ -167,6 +167,7 @@ async fn passes_the_extended_conformance_suite() {
         let fresh = fresh_stores(&server);
         store::conformance::extended(&fresh).await;
         store::conformance::atomic_monitors(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
+        store::conformance::deletions_in_feed(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
         store::conformance::batches(|| fresh(store::DEFAULT_FEED_CAPACITY)).await;
     }
 }

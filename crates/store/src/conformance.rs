@@ -76,6 +76,15 @@ pub async fn atomic_monitors<S: Store>(fresh: impl Fn() -> S) {
     monitor_commits::are_never_seen_in_part(&fresh()).await;
 }
 
+/// Tests [`MonitorWrite::delete_with_feed_row`](crate::MonitorWrite::delete_with_feed_row). `fresh`
+/// returns an empty store.
+///
+/// # Panics
+/// If the store does not conform.
+pub async fn deletions_in_feed<S: Store>(fresh: impl Fn() -> S) {
+    monitor_commits::append_a_deletion_to_the_feed(&fresh()).await;
+}
+
 /// Tests [`Store::put_monitors`] and the reads of many rows. `fresh` returns an empty store.
 ///
 /// # Panics

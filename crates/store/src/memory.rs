@@ -108,7 +108,9 @@ impl Store for MemoryStore {
         write: MonitorWrite,
         transaction: Transaction,
     ) -> Result<MonitorCommit, StoreError> {
-        self.lock().commit_monitor(id, write, transaction)
+        let committed = self.lock().commit_monitor(id, write, transaction)?;
+        self.publish_feed_head();
+        Ok(committed)
     }
 
     async fn entry(&self, kind: Kind, id: &str) -> Result<Option<Vec<u8>>, StoreError> {
@@ -265,12 +267,9 @@ impl Store for MemoryStore {
         if stored.len() > MAX_TRANSITIONS {
             stored.pop_front();
         }
-        let position = state.feed.push(monitor, expected + 1, row);
-        // Publishing under the state lock would deadlock with a consumer that calls the store while
-        // it borrows the head. Without the lock, a later transition may publish first.
+        state.feed.push(monitor, expected + 1, row);
         drop(state);
-        self.feed_head
-            .send_modify(|head| *head = position.max(*head));
+        self.publish_feed_head();
         Ok(true)
     }
 
@@ -400,6 +399,7 @@ mod tests {
     async fn passes_the_conformance_suite() {
         crate::conformance::all(|| MemoryStore::new(7)).await;
         crate::conformance::atomic_monitors(|| MemoryStore::new(7)).await;
+        crate::conformance::deletions_in_feed(|| MemoryStore::new(7)).await;
         crate::conformance::batches(|| MemoryStore::new(7)).await;
         crate::conformance::extended(|capacity| MemoryStore::new(7).with_feed_capacity(capacity))
             .await;

@@ -22,6 +22,8 @@ pub struct MonitorWrite {
     /// `None` deletes the monitor.
     spec: Option<Box<MonitorSpec>>,
     is_forced: bool,
+    /// The row that a deletion appends to the feed.
+    feed_row: Option<Vec<u8>>,
 }
 
 impl MonitorWrite {
@@ -30,6 +32,7 @@ impl MonitorWrite {
         Self {
             spec: Some(Box::new(spec)),
             is_forced: false,
+            feed_row: None,
         }
     }
 
@@ -47,7 +50,26 @@ impl MonitorWrite {
         Self {
             spec: None,
             is_forced: false,
+            feed_row: None,
         }
+    }
+
+    /// Like [`Self::delete`]. If the monitor exists, the same write appends `row` to the feed, with the
+    /// number after that of the monitor's latest transition. The transaction must not advance a cursor.
+    ///
+    /// The default of [`Store::commit_monitor`] appends nothing.
+    pub const fn delete_with_feed_row(row: Vec<u8>) -> Self {
+        Self {
+            spec: None,
+            is_forced: false,
+            feed_row: Some(row),
+        }
+    }
+
+    /// Returns the row of [`Self::delete_with_feed_row`].
+    #[must_use]
+    pub fn feed_row(&self) -> Option<&[u8]> {
+        self.feed_row.as_deref()
     }
 
     /// Returns whether this deletes the monitor.

@@ -44,8 +44,8 @@ pub struct FeedTransition {
 /// transition is delivered again if the coordinator stops in between. A call in progress is
 /// cancelled at shutdown.
 ///
-/// The feed has no entry for the deletion of a monitor, and a deleted monitor's last transitions may
-/// be missing. A consumer that keeps state for each monitor must check which monitors still exist.
+/// The deletion of a monitor is a transition to `unknown` with the reason `deleted`. The transitions just
+/// before it may be missing. A custom store may omit the deletion, as releases up to 0.8.0 did.
 ///
 /// If a method returns a [retryable](StoreError::is_retryable) error, it is called again a second
 /// later. Any other error, or a panic, stops the coordinator.

@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::Context as _;
 use model::MonitorId;
 use model::verdict::Verdict;
-use serde::{Deserialize, Serialize};
 use store::{DynStore, NewTransition, Store as _, StoreError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -14,6 +13,7 @@ use verdict::{Ms, Transition};
 
 use crate::ingest::ledger::Ledger;
 use crate::status::monitor_states::{MAX_BACKLOG, MonitorStates, UnstoredTransition};
+pub(crate) use crate::status::transition_row::{Row, encode};
 
 /// How long to wait after a retryable store error.
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -24,38 +24,6 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const HISTORY_LEN: usize = 50;
 /// Maximum number of transitions that are stored with one write.
 const MAX_GROUP: usize = 256;
-
-/// The stored form of a transition.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Row {
-    version: u32,
-    pub(crate) change: Transition,
-    /// The place of the fault. It is stored because it depends on where the agents were at the time.
-    /// Releases up to 0.7.0 do not write it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) place: Option<String>,
-}
-
-impl Row {
-    /// Decodes transition number `seq` of a monitor. Logs a warning and returns `None` if it is
-    /// invalid.
-    pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Self> {
-        let row = serde_json::from_slice(bytes).inspect_err(|error| {
-            tracing::warn!(%monitor, seq, %error, "skipping a stored transition that cannot be decoded");
-        });
-        row.ok()
-    }
-}
-
-/// Encodes a transition for the store.
-pub(super) fn encode(transition: &Transition, place: Option<&str>) -> Result<Vec<u8>, StoreError> {
-    let row = Row {
-        version: 1,
-        change: transition.clone(),
-        place: place.map(str::to_owned),
-    };
-    serde_json::to_vec(&row).map_err(StoreError::permanent)
-}
 
 /// Like [`Row::decode`], but returns only the transition.
 pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Transition> {

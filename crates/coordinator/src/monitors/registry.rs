@@ -24,6 +24,7 @@ use crate::monitors::maintenance::Maintenance;
 use crate::monitors::ownership::Ownership;
 use crate::monitors::{contracts, entries, warnings};
 use crate::scheduling::assignment::{Assigner, BATCH_SIZE, PAGE_SIZE};
+use crate::status::transition_row;
 use batch::{Stored, Write};
 
 pub(crate) use changes::{Applied, PutItem, PutOptions};
@@ -221,16 +222,17 @@ impl Registry {
         self.assigner.assignments.is_current(monitor)
     }
 
-    /// Deletes a monitor and all its state. Returns whether it existed.
+    /// Deletes a monitor and all its state, and ends its verdict in the feed. Returns whether it existed.
     async fn delete(&self, id: &MonitorId) -> Result<bool, StoreError> {
         let mut entries = entries::deletion(&self.store, id).await?;
         if self.assigner.assignments.contains(id) {
             let call = Call::new(DELETE_ACTION, id.as_str(), StatusCode::NO_CONTENT);
             entries = journal::add(entries, vec![call])?;
         }
-        let deleted = self
-            .store
-            .commit_monitor(id, MonitorWrite::delete(), entries);
+
+        let last_change = transition_row::deletion(&self.store, id).await?;
+        let write = MonitorWrite::delete_with_feed_row(last_change);
+        let deleted = self.store.commit_monitor(id, write, entries);
         let existed = deleted.await?.deleted()?;
         self.assigner.remove(id);
         self.credentials.remove(id);

@@ -6,6 +6,7 @@ use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 
 use super::{RocksStore, transitions};
 use crate::control::{Control, family};
+use crate::feed::FeedState;
 use crate::{keys, rows};
 
 impl RocksStore {
@@ -16,6 +17,14 @@ impl RocksStore {
         write: MonitorWrite,
         transaction: Transaction,
     ) -> Result<MonitorCommit, StoreError> {
+        let feed_row = write.feed_row().map(<[u8]>::to_vec);
+        // Each of the two would replace the cached state of the feed.
+        if feed_row.is_some() && transaction.cursor.is_some() {
+            return Err(StoreError::unsupported(
+                "cursors in a deletion with a feed row",
+            ));
+        }
+
         let guard = self.lock_writes().await;
         if let Some(conflict) = self.find_conflict(&transaction)? {
             return Ok(MonitorCommit::Conflict(conflict));
@@ -33,8 +42,12 @@ impl RocksStore {
         if let Some(monitor) = &changed {
             self.add_put(&mut batch, monitor)?;
         }
+        let mut feed = None;
         if let Some(id) = &deleted {
             self.add_deletion(&mut batch, id)?;
+            if let Some(row) = feed_row {
+                feed = Some(self.add_feed_row(&mut batch, id, row)?);
+            }
         }
         let update_cache = move |control: &mut Control| {
             update_entries(control);
@@ -45,6 +58,10 @@ impl RocksStore {
             if let Some(id) = deleted {
                 control.ordinals.remove(&id);
                 control.monitors.remove(&id);
+            }
+            if let Some(feed) = feed {
+                control.feed_head.send_replace(feed.head);
+                control.feed = feed;
             }
         };
         if !batch.is_empty() {
@@ -97,6 +114,19 @@ impl RocksStore {
             generation,
         );
         Ok(())
+    }
+
+    /// Adds a feed entry that follows the monitor's latest transition. Returns the feed's new state.
+    fn add_feed_row(
+        &self,
+        batch: &mut WriteBatch,
+        id: &MonitorId,
+        row: Vec<u8>,
+    ) -> Result<FeedState, StoreError> {
+        let number = transitions::last(&self.db, id)? + 1;
+        let mut feed = self.control().feed.clone();
+        feed.append(&self.db, batch, id, number, row, self.feed_capacity)?;
+        Ok(feed)
     }
 
     /// Adds the deletion of a monitor with its ordinals and transitions.

@@ -51,6 +51,7 @@ async fn passes_the_conformance_suite() {
             |capacity| store::DynStore::new(fresh(durability).with_feed_capacity(capacity));
         ::store::conformance::extended(erased).await;
         ::store::conformance::atomic_monitors(|| fresh(durability)).await;
+        ::store::conformance::deletions_in_feed(|| fresh(durability)).await;
         ::store::conformance::batches(|| fresh(durability)).await;
     }
 }

@@ -81,7 +81,7 @@ pub(super) fn newest(
 }
 
 /// Returns the number of a monitor's latest transition, or 0 if it has none.
-fn last(db: &DB, monitor: &MonitorId) -> Result<u64, StoreError> {
+pub(super) fn last(db: &DB, monitor: &MonitorId) -> Result<u64, StoreError> {
     let newest = newest(db, monitor, 1)?;
     Ok(newest.first().map_or(0, |(number, _)| *number))
 }

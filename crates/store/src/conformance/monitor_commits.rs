@@ -59,6 +59,30 @@ pub(super) async fn apply_the_transaction<S: Store>(store: &S) {
     assert_eq!(note(store).await, None);
 }
 
+pub(super) async fn append_a_deletion_to_the_feed<S: Store>(store: &S) {
+    let docs = id("docs");
+    let delete = || MonitorWrite::delete_with_feed_row(vec![9]);
+    let fence = store.take_shard(docs.lane()).await.expect("take");
+    let created = commit(store, put("https://a/"), set_note(1)).await;
+    created.stored().expect("put");
+    assert_eq!(store.transition(fence, &docs, 0, vec![1]).await, Ok(true));
+
+    let outdated = set_note(2).require(NOTES, "docs", None);
+    let conflict = commit(store, delete(), outdated).await;
+    assert!(matches!(conflict, MonitorCommit::Conflict(_)));
+    for existed in [true, false] {
+        let deleted = commit(store, delete(), set_note(3)).await;
+        assert_eq!(deleted, MonitorCommit::Deleted(existed));
+    }
+    assert_eq!(store.transition(fence, &docs, 1, vec![2]).await, Ok(false));
+
+    let entries = store.feed(0, 10).await.expect("feed").entries;
+    let rows = entries.iter().map(|entry| (entry.number, entry.row[0]));
+    assert_eq!(Vec::from_iter(rows), [(1, 1), (2, 9)]);
+    assert_eq!(*store.feed_head().borrow(), entries[1].position);
+    assert_eq!(store.transitions(&docs, 10).await, Ok(Vec::new()));
+}
+
 pub(super) async fn write_nothing_after_a_conflict<S: Store>(store: &S) {
     let before = commit(store, put("https://a/"), set_note(1)).await.stored();
     let (docs, before) = (id("docs"), before.expect("put").monitor);

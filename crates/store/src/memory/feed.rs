@@ -4,7 +4,22 @@ use std::collections::{BTreeMap, VecDeque};
 
 use model::MonitorId;
 
+use super::MemoryStore;
 use crate::{DEFAULT_FEED_CAPACITY, FeedEntry, FeedPage, FeedPosition};
+
+impl MemoryStore {
+    /// Tells the consumers about new entries. The caller must not hold the state lock, because that
+    /// would deadlock with a consumer that calls the store while it borrows the head.
+    pub(super) fn publish_feed_head(&self) {
+        let position = self.lock().feed.head;
+        // Without the lock, a later entry may be published first.
+        self.feed_head.send_if_modified(|head| {
+            let is_newer = position > *head;
+            *head = position.max(*head);
+            is_newer
+        });
+    }
+}
 
 /// Feed entries and consumer cursors.
 #[derive(Default)]
@@ -30,8 +45,8 @@ impl Feed {
         }
     }
 
-    /// Appends an entry and returns its position.
-    pub(super) fn push(&mut self, monitor: &MonitorId, number: u64, row: Vec<u8>) -> FeedPosition {
+    /// Appends an entry.
+    pub(super) fn push(&mut self, monitor: &MonitorId, number: u64, row: Vec<u8>) {
         self.head = self.head.max(self.seed) + 1;
         self.entries.push_back(FeedEntry {
             position: self.head,
@@ -40,7 +55,6 @@ impl Feed {
             row,
         });
         self.trim();
-        self.head
     }
 
     pub(super) fn page(&self, after: FeedPosition, limit: usize) -> FeedPage {

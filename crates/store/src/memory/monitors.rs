@@ -34,6 +34,7 @@ impl State {
         transaction: Transaction,
     ) -> Result<MonitorCommit, StoreError> {
         let stored = self.monitors.get(id).cloned();
+        let feed_row = write.feed_row().map(<[u8]>::to_vec);
         let put = write.into_put(id, stored, self.last_generation + 1);
         if put.as_ref().is_some_and(|put| put.changed) {
             self.check_writable()?;
@@ -46,8 +47,13 @@ impl State {
         }
         let Some(put) = put else {
             self.ordinals.remove(id);
-            self.transitions.remove(id);
-            return Ok(MonitorCommit::Deleted(self.monitors.remove(id).is_some()));
+            let transitions = self.transitions.remove(id).unwrap_or_default();
+            let existed = self.monitors.remove(id).is_some();
+            if existed && let Some(row) = feed_row {
+                let latest = transitions.back().map_or(0, |(number, _)| *number);
+                self.feed.push(id, latest + 1, row);
+            }
+            return Ok(MonitorCommit::Deleted(existed));
         };
         if put.changed {
             self.last_generation = put.monitor.generation;

@@ -1,0 +1,71 @@
+//! How transitions are encoded in the store and its feed.
+
+use model::MonitorId;
+use model::verdict::Verdict;
+use serde::{Deserialize, Serialize};
+use store::{DynStore, Store as _, StoreError};
+use verdict::{Evidence, Transition};
+
+use crate::base::clock::unix_ms;
+
+/// The reason of a deleted monitor's last transition.
+const DELETED: &str = "deleted";
+/// The number of the rule that a pause names too.
+const TOO_FEW_VOTES: &str = "2";
+
+/// The stored form of a transition.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
+    version: u32,
+    pub(crate) change: Transition,
+    /// The place of the fault. It is stored because it depends on where the agents were at the time.
+    /// Releases up to 0.7.0 do not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) place: Option<String>,
+}
+
+impl Row {
+    /// Decodes transition number `seq` of a monitor. Logs a warning and returns `None` if it is
+    /// invalid.
+    pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Self> {
+        let row = serde_json::from_slice(bytes).inspect_err(|error| {
+            tracing::warn!(%monitor, seq, %error, "skipping a stored transition that cannot be decoded");
+        });
+        row.ok()
+    }
+}
+
+/// Encodes a transition for the store.
+pub(crate) fn encode(transition: &Transition, place: Option<&str>) -> Result<Vec<u8>, StoreError> {
+    let row = Row {
+        version: 1,
+        change: transition.clone(),
+        place: place.map(str::to_owned),
+    };
+    serde_json::to_vec(&row).map_err(StoreError::permanent)
+}
+
+/// Encodes the transition that ends a monitor's verdict when the monitor is deleted. As for a pause,
+/// the verdict is `unknown` and only the reason is new, so older readers can parse it.
+pub(crate) async fn deletion(store: &DynStore, monitor: &MonitorId) -> Result<Vec<u8>, StoreError> {
+    let latest = store.transitions(monitor, 1).await?.pop();
+    let latest = latest.and_then(|(seq, bytes)| Row::decode(monitor, seq, &bytes));
+    let at = unix_ms(telemetry::clock::wall());
+
+    let transition = Transition {
+        at,
+        since: at,
+        previous: latest.map_or(Verdict::Unknown, |row| row.change.verdict),
+        verdict: Verdict::Unknown,
+        scope: None,
+        reason: Some(DELETED.to_owned()),
+        flags: Vec::new(),
+        why: "The monitor was deleted".to_owned(),
+        page: false,
+        evidence: Evidence {
+            rule: TOO_FEW_VOTES.to_owned(),
+            ..Evidence::default()
+        },
+    };
+    encode(&transition, None)
+}
