@@ -10,3 +10,4 @@ pub(crate) mod rate_limit;
 pub(crate) mod response_buffer;
 pub(crate) mod sessions;
 pub(crate) mod sso;
+pub(crate) mod waiting;

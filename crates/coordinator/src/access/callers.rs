@@ -16,6 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::oidc_rules::Pipelines;
 use super::rate_limit::{Policy, RateLimitStatus, RateLimiter};
 use super::response_buffer::ResponseBuffer;
+use super::waiting::WaitingRequests;
 use crate::access::keys::PipelineKeys;
 use crate::access::oidc_issuers::Issuers;
 use crate::base::client_addr::rate_limit_key;
@@ -82,6 +83,9 @@ pub(crate) struct Access {
     proxies: Vec<IpNet>,
     in_flight: Arc<Semaphore>,
     anonymous_in_flight: Arc<Semaphore>,
+    /// The requests that wait for a change, and for a gate's decision. They are not in flight.
+    pub(crate) waiting_for_changes: WaitingRequests,
+    pub(crate) waiting_for_gates: WaitingRequests,
     /// Memory budgets for unread responses to authenticated and to unauthenticated clients.
     pub(crate) response_buffer: ResponseBuffer,
     pub(crate) anonymous_response_buffer: ResponseBuffer,
@@ -128,6 +132,8 @@ impl Access {
             issuers: Issuers::new(options.pipelines, options.dialer),
             in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
             anonymous_in_flight: Arc::new(Semaphore::new(MAX_ANONYMOUS_IN_FLIGHT)),
+            waiting_for_changes: WaitingRequests::default(),
+            waiting_for_gates: WaitingRequests::default(),
             response_buffer: ResponseBuffer::for_authenticated(),
             anonymous_response_buffer: ResponseBuffer::for_anonymous(),
             key_limiter: Mutex::new(RateLimiter::new(

@@ -18,7 +18,8 @@ use super::problem::Problem;
 use super::query::{DEFAULT_LIMIT, Query};
 use crate::access::callers::RequestPermit;
 use crate::access::keys::Scope::Read;
-use crate::control::changes::{ChangesError, MAX_WAITING_READERS, Selection};
+use crate::access::waiting::{KEY_SHARE, MAX_WAITING};
+use crate::control::changes::{ChangesError, Selection};
 
 pub(super) const PATH: &str = "/api/v1/changes";
 /// Longer waits are shortened to this, because many proxies end a silent request after a minute.
@@ -73,7 +74,10 @@ async fn list(
     let mut page = feed.read(after, selection).await?;
 
     if page.changes.is_empty() && !wait.is_zero() {
-        let _reader = feed.admit_reader().ok_or_else(too_many_readers)?;
+        let waiting = &state.clients.access.waiting_for_changes;
+        let _reader = waiting
+            .admit(caller.as_str())
+            .ok_or_else(too_many_readers)?;
         if let Some(Extension(permit)) = request_permit {
             permit.release();
         }
@@ -93,8 +97,8 @@ async fn list(
 
 fn too_many_readers() -> Problem {
     let detail = format!(
-        "{MAX_WAITING_READERS} requests are already waiting for changes, which is the limit; try \
-         again later, or omit `wait`"
+        "at least {MAX_WAITING} requests are already waiting for changes, and the remaining room is \
+         used up or reserved for keys with fewer than {KEY_SHARE}; try again later, or omit `wait`"
     );
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-readers", detail)
         .retry_after(RETRY_DELAY)

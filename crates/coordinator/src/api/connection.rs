@@ -14,12 +14,13 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::control::changes::MAX_WAITING_READERS;
+use crate::access::waiting::MAX_WAITING;
 
 /// Maximum number of connections from one source. It takes 64 sources to fill a listener.
 pub(super) const MAX_PER_SOURCE: usize = 256;
-/// Maximum number of connections in [`Pool::Readers`]. It leaves room to refuse further readers.
-const MAX_READER_CONNECTIONS: usize = 2 * MAX_WAITING_READERS;
+/// Maximum number of connections in [`Pool::Readers`]. It leaves room for the reserve of waiting
+/// requests, and to refuse further readers.
+const MAX_READER_CONNECTIONS: usize = 2 * MAX_WAITING;
 
 /// The HTTP/2 connection preface (RFC 9113 §3.4). None of hyper's timeouts apply until it has
 /// distinguished this from an HTTP/1.1 request.

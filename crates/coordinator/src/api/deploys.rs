@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api_types::deploys::{DeployDetail, DeployList, DeployRequest};
 use api_types::gates::{Gate, GateList, GateOverrideRequest, GateRequest};
+use axum::Extension;
 use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
@@ -16,10 +17,14 @@ use super::monitors::parse_id;
 use super::problem::{Id, Json, Problem};
 use super::query::{DEFAULT_LIMIT, Query};
 use crate::access::audit::{Target, Unchanged};
+use crate::access::callers::RequestPermit;
 use crate::deploys::{DeployError, RecordFilter, Requester, RolloutWait, Written};
 
 /// Maximum value of `wait`. It leaves time to respond within the request timeout.
 const MAX_WAIT: Duration = Duration::from_secs(25);
+/// The wait of a request above the limit of waiting requests. A pending gate is a valid response, so
+/// the request is not refused. Any wait above zero shows the gate that its caller is blocked.
+const SURPLUS_WAIT: Duration = Duration::from_millis(1);
 /// Maximum value of `deploy_timeout`. A waiting gate already probes at its short interval.
 const MAX_DEPLOY_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
@@ -149,10 +154,26 @@ pub(super) async fn list_gates(
 pub(super) async fn show_gate(
     State(state): Shared,
     Key(key): Key,
+    Extension(caller): Extension<Caller>,
+    request_permit: Option<Extension<RequestPermit>>,
     Id(id): Id,
     query: Result<Query, Problem>,
 ) -> Result<axum::Json<Gate>, Problem> {
-    let (id, wait) = (number("gate", &id)?, query?.wait()?.min(MAX_WAIT));
+    let id = number("gate", &id)?;
+    let mut wait = query?.wait()?.min(MAX_WAIT);
+
+    let waiting = &state.clients.access.waiting_for_gates;
+    let wait_permit = if wait.is_zero() {
+        None
+    } else {
+        waiting.admit(caller.as_str())
+    };
+    if wait_permit.is_none() {
+        wait = wait.min(SURPLUS_WAIT);
+    } else if let Some(Extension(permit)) = request_permit {
+        permit.release();
+    }
+
     let deploys = &state.features.deploys;
     let gate = tokio::select! {
         gate = deploys.wait_for_gate(&key, id, wait) => gate,

@@ -14,13 +14,11 @@ use api_types::Time;
 use api_types::internal::Change;
 use model::verdict::Verdict;
 use store::{DynStore, FeedEntry, FeedPosition, Store as _, StoreError};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Semaphore, watch};
 
 pub(crate) use self::retention::{RETENTION_CONSUMER, Retention};
 use super::transitions::{RETRY_DELAY, Row};
 
-/// Maximum number of clients that wait for a change at the same time.
-pub(crate) const MAX_WAITING_READERS: usize = 1000;
 /// Number of entries that stay in memory.
 const TAIL_LEN: usize = 4096;
 /// Maximum number of entries that are added to the tail at once.
@@ -169,7 +167,6 @@ impl Tail {
 pub(crate) struct Changes {
     store: DynStore,
     tail: watch::Sender<Tail>,
-    waiting_readers: Semaphore,
     store_reads: Semaphore,
 }
 
@@ -180,7 +177,6 @@ impl Changes {
         Self {
             store,
             tail: watch::Sender::new(Tail::empty_at(head)),
-            waiting_readers: Semaphore::new(MAX_WAITING_READERS),
             store_reads: Semaphore::new(MAX_STORE_READS),
         }
     }
@@ -254,11 +250,6 @@ impl Changes {
             return Err(ChangesError::Expired);
         }
         Ok(page.entries)
-    }
-
-    /// Returns a permit for one more waiting client, or `None` at [`MAX_WAITING_READERS`].
-    pub(crate) fn admit_reader(&self) -> Option<SemaphorePermit<'_>> {
-        self.waiting_readers.try_acquire().ok()
     }
 
     /// Advances `page` until it has a change. The page stays valid if the call is cancelled.
