@@ -1,6 +1,7 @@
 //! A client that follows the cursor gets each change once, although coordinators are killed.
 
 mod deletions;
+mod revoked_keys;
 mod shares;
 
 use std::collections::BTreeMap;

@@ -50,6 +50,7 @@ pub(super) fn operation() -> Operation {
             json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }),
         )
         .timeout(MAX_WAIT + DEFAULT_TIMEOUT)
+        .waits()
         .without_monitors()
         .response::<ChangeList>(StatusCode::OK)
         .errors(&[StatusCode::BAD_REQUEST, StatusCode::GONE])

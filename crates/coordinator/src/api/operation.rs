@@ -85,6 +85,7 @@ impl Operation {
             is_limited: true,
             is_audited: method != Method::GET,
             needs_monitors: true,
+            waits: false,
         };
         Self {
             method,
@@ -150,6 +151,13 @@ impl Operation {
     /// Replaces the [`DEFAULT_TIMEOUT`].
     pub(super) fn timeout(mut self, timeout: Duration) -> Self {
         self.policy.timeout = timeout;
+        self
+    }
+
+    /// Declares that the response can wait for an event, so that the key is checked again before it is
+    /// sent. Do not use it for a change, which would have taken effect despite the error.
+    pub(super) fn waits(mut self) -> Self {
+        self.policy.waits = true;
         self
     }
 

@@ -63,6 +63,8 @@ pub(super) struct Policy {
     pub(super) is_audited: bool,
     /// Whether the request waits while a new leader loads the monitors.
     pub(super) needs_monitors: bool,
+    /// Whether the response can wait for an event, during which the key may stop being valid.
+    pub(super) waits: bool,
 }
 
 /// The operation that a request has matched. [`attach`] adds it to the request's extensions.

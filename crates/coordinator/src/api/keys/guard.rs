@@ -132,6 +132,22 @@ pub(crate) async fn authenticate(state: &AppState, key: &KeyProof) -> Result<Key
     Ok(record)
 }
 
+/// Verifies the key of a web session, or else that in the headers. Returns it with its record.
+async fn identify(
+    state: &AppState,
+    session: Option<KeyProof>,
+    headers: &HeaderMap,
+) -> Result<(KeyProof, KeyRecord), AuthError> {
+    let key = session.map_or_else(|| bearer_key(headers), Ok)?;
+    let record = authenticate(state, &key).await?;
+    Ok((key, record))
+}
+
+fn client_address(request: &Request) -> IpAddr {
+    let address = request.extensions().get::<ClientAddress>();
+    address.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |address| address.0)
+}
+
 /// Runs the request if its key is valid, is within its rate limit and has the required permission.
 pub(in crate::api) async fn guard(
     State(state): State<Arc<AppState>>,
@@ -149,18 +165,12 @@ pub(in crate::api) async fn guard(
     }
     let peer = request.extensions().get::<Peer>();
     let close = peer.map(|peer| peer.close.clone());
-    let address = request.extensions().get().copied();
-    let ClientAddress(address) =
-        address.unwrap_or(ClientAddress(IpAddr::V4(Ipv4Addr::UNSPECIFIED)));
+    let address = client_address(&request);
     // Only calls within this process have this extension.
     let session = request.extensions_mut().remove::<KeyProof>();
     let is_counted = session.is_none();
-    let key = match session.map_or_else(|| bearer_key(request.headers()), Ok) {
-        Ok(key) => key,
-        Err(error) => return reject(&state, address, error),
-    };
-    let record = match authenticate(&state, &key).await {
-        Ok(record) => record,
+    let (key, record) = match identify(&state, session, request.headers()).await {
+        Ok(identified) => identified,
         Err(error) => return reject(&state, address, error),
     };
     let (id, now) = (key.id.clone(), tokio::time::Instant::now().into_std());
@@ -178,7 +188,7 @@ pub(in crate::api) async fn guard(
             problem.into_response()
         }
         Ok(()) => {
-            request.extensions_mut().insert(key);
+            request.extensions_mut().insert(key.clone());
             request.extensions_mut().insert(Actor(record.name.clone()));
             request.extensions_mut().insert(Caller::new(&id, &record));
             let response = if operation.policy.is_audited {
@@ -196,6 +206,12 @@ pub(in crate::api) async fn guard(
             unknown_monitor::add_suggestion(response, &state.monitors.status, record.monitors).await
         }
     };
+    if operation.policy.waits
+        && let Err(error) = authenticate(&state, &key).await
+    {
+        return reject(&state, address, error);
+    }
+
     let Some(limit) = limit else {
         return response;
     };

@@ -97,6 +97,7 @@ pub(super) fn gates() -> [Operation; 4] {
             json!({ "type": "string" }),
         )
         .query_rules(&[QueryRule::AllowRepeated])
+        .waits()
         .response::<Gate>(OK),
         Operation::post(
             "/api/v1/gates/{id}/override",

@@ -22,6 +22,7 @@ fn probe() -> Operation {
             "Probe a target once from selected regions and wait for the agents' reports.",
         )
         .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
+        .waits()
         // A probe changes nothing, and must be cancelled when its client disconnects.
         .unaudited()
         .request_body::<ProbeRequest>()
@@ -69,6 +70,7 @@ fn monitor_reports() -> Operation {
         text(),
     )
     .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
+    .waits()
     .response::<MonitorProbe>(OK)
     .errors(&[StatusCode::CONFLICT, INVALID])
 }
@@ -87,6 +89,7 @@ fn monitor_trial() -> Operation {
     )
     .request_body::<model::MonitorSpec>()
     .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
+.waits()
     .response::<MonitorTrial>(OK)
     .errors(&[StatusCode::CONFLICT, INVALID])
 }
