@@ -5,6 +5,8 @@
 
 #![allow(clippy::print_stdout, reason = "the test reports a measurement")]
 
+mod private;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};

@@ -225,8 +225,14 @@ fn note(report: &Report) -> Option<String> {
         .or_else(|| model::internal::lacks_legacy_era(report).then(|| ONLY_MODERN.to_owned()))
 }
 
-/// Returns the check that explains a degraded probe.
+/// Returns the check that explains a degraded probe, or the ID of the check that fails a probe.
 fn failing_check(report: &Report) -> Option<v1::FailingCheck> {
+    if report.outcome.reason() == Some(model::Reason::CheckViolated) {
+        return report.violations().first().map(|check| v1::FailingCheck {
+            id: check.id.to_string(),
+            ..Default::default()
+        });
+    }
     let Outcome::Degraded { checks } = &report.outcome else {
         return None;
     };

@@ -9,6 +9,7 @@ pub(crate) mod monitor_rows;
 pub(crate) mod monitor_states;
 pub(crate) mod operations;
 pub(crate) mod probe_facts;
+pub(crate) mod quotes;
 pub(crate) mod reader;
 pub(crate) mod summaries;
 pub(crate) mod transition_row;

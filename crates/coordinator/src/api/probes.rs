@@ -7,6 +7,7 @@ use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use axum::Extension;
 use axum::extract::State;
 use http::StatusCode;
+use model::internal::response::is_captured;
 use model::internal::{Usage, affects_result};
 use model::monitor::FieldError;
 use model::period::Period;
@@ -23,6 +24,7 @@ use crate::diagnostics::on_demand::{
     self, AgentSelection, MAX_PER_REGION, MAX_TIMEOUT, MonitorRun, OVERHEAD, OnDemandError,
 };
 use crate::state::AppState;
+use crate::status::quotes;
 
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of names in `agents`.
@@ -82,6 +84,11 @@ pub(super) async fn run_monitor(
     let monitor = state.store.monitor(&parse_id(id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(id))?;
     let (assignments, credentials) = (&state.scheduling.assignments, &state.monitors.credentials);
+    let may_quote = if draft.is_some() {
+        caller.sees_trial_results()
+    } else {
+        is_captured(&monitor.spec.labels)
+    };
     let mut definition = assignments.options.definition(&monitor);
     if let Some(draft) = draft {
         draft.apply_to(&mut definition)?;
@@ -99,7 +106,13 @@ pub(super) async fn run_monitor(
     };
     let runner = &state.diagnostics.on_demand_runner;
     let found = runner.run_monitor(caller.as_str(), run, assignments, credentials);
-    let (probe, notes) = found.await?.ok_or_else(|| no_agent(&monitor))?;
+    let (mut probe, notes) = found.await?.ok_or_else(|| no_agent(&monitor))?;
+
+    if !may_quote {
+        let results = probe.results.iter_mut();
+        let reports = results.filter_map(|result| result.report.as_mut());
+        reports.for_each(quotes::omit_from_report);
+    }
     Ok(MonitorProbe::new(probe, notes))
 }
 

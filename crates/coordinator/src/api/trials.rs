@@ -54,6 +54,14 @@ impl Draft {
     }
 }
 
+impl Caller {
+    /// Returns whether a trial shows this key what the server sent. Results can be private, and a
+    /// restricted key may not read the credential that obtained them.
+    pub(super) const fn sees_trial_results(&self) -> bool {
+        self.monitors.is_none()
+    }
+}
+
 fn untried(pointer: &str) -> Problem {
     let detail =
         "cannot be changed in a trial with the stored credential; save this change separately";
@@ -91,8 +99,7 @@ pub(super) async fn run(
     let reports = run_monitor(&state, &caller, &name, query, Some(Draft(draft))).await?;
     let recent = &state.diagnostics.on_demand_runner.on_demand.tools;
     let mut call_results = recent.take_results(&reports.probe.id);
-    // Results can be private, and such a key may not read the credential that obtained them.
-    if caller.monitors.is_some() {
+    if !caller.sees_trial_results() {
         call_results.clear();
     }
     Ok(axum::Json(MonitorTrial {

@@ -25,11 +25,7 @@ impl Incidents {
             return ToolLatency::describe_slow(&detail().await?.tool_latency);
         }
         if Cause::of(transition.reason.as_deref()) == Some(Cause::Checks) {
-            let check = detail().await?.failing_check()?;
-            if model::internal::response::is_captured(&monitor.spec.labels) {
-                return Some(check.sentence());
-            }
-            return Some(check.sentence_without_quotes());
+            return Some(detail().await?.failing_check()?.sentence());
         }
         if Assessment::of(transition).with_access(access).lockout() == Some(Lockout::BlockedAddress)
         {

@@ -29,6 +29,7 @@ use crate::base::sync::Deferral;
 use crate::fleet::connections::{Fleet, Identity};
 use crate::ingest::admission::Admission;
 use crate::status::monitor_states::MonitorStates;
+use crate::status::quotes;
 pub(crate) use dispatch::{backfill, is_window, replay};
 use ownership::Shard;
 
@@ -210,7 +211,7 @@ impl Ledger {
         states: &MonitorStates,
         admission: &Admission,
         delivery: &Delivery<'_>,
-        slice: v1::Slice,
+        mut slice: v1::Slice,
     ) -> Result<AppliedSlice, LedgerError> {
         let no_lane = LedgerError::NoLane { lane: slice.lane };
         let lane = u16::try_from(slice.lane).map_err(|_| no_lane.clone())?;
@@ -241,8 +242,9 @@ impl Ledger {
         let mut to_store = Vec::with_capacity(slice.records.len());
         // The records that were not evaluated before, and whether each one is admitted.
         let mut decided = SmallVec::<[(u64, bool); 16]>::new();
-        let numbered = (span.first..).zip(&slice.records);
+        let numbered = (span.first..).zip(&mut slice.records);
         for (seq, record) in numbered.filter(|(seq, _)| delta.is_new(*seq)) {
+            quotes::screen_record(states, record);
             let is_admitted = state.decision(seq, record).unwrap_or_else(|| {
                 let is_admitted = admission.admits(agent, epoch, lane, record, now);
                 decided.push((seq, is_admitted));

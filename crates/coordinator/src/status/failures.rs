@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::failures::IncidentFailure;
-use model::{Class, Outcome, Reason, text};
+use model::{Outcome, Reason, text};
 use rpc::internal::v1;
 use rpc::internal::{failure_key, finding_of, response_of};
 use serde::{Deserialize, Serialize};
@@ -80,19 +80,6 @@ impl Example {
             began,
             seen: BTreeMap::from([(context.identity.region.clone(), began)]),
         }))
-    }
-
-    /// Removes everything that the server sent, except for its status and error code.
-    pub(super) fn omit_response(&mut self) {
-        // A violated check has no status, but may quote the server.
-        let class = self.failure.reason.known().map(|it| it.class());
-        if self.failure.status().is_some() || class != Some(Class::Network) {
-            let mut failure = self.failure.brief();
-            (failure.excerpt, failure.detail) = (String::new(), String::new());
-            failure.request_id = None;
-            failure.body_note = Some("the monitor has `capture_response: false`".to_owned());
-            self.failure = failure;
-        }
     }
 
     fn last_seen(&self) -> Ms {
@@ -242,16 +229,6 @@ pub(crate) mod tests {
                 is_dropped,
                 "{kept}"
             );
-        }
-    }
-
-    #[test]
-    fn without_capturing_only_a_network_error_keeps_its_description() {
-        for (reason, kept) in [(Reason::TcpRefused, "words"), (Reason::CheckViolated, "")] {
-            let mut example = example(1, "eu", 10, "");
-            (example.failure.reason, example.failure.detail) = (reason.into(), "words".to_owned());
-            example.omit_response();
-            assert_eq!(example.failure.detail, kept);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use model::{CheckId, text};
+use model::text;
 use rpc::internal::v1;
 use serde::{Deserialize, Serialize};
 
@@ -94,15 +94,6 @@ impl FailingCheck {
             None => self.finding.clone(),
         }
     }
-
-    /// Describes the failure for a monitor that does not capture responses. Of the checks that are
-    /// shown by ID, only `net.addresses` keeps its finding, because the others can quote the server.
-    pub(crate) fn sentence_without_quotes(&self) -> String {
-        match &self.id {
-            Some(id) if id != CheckId::NetAddresses.as_str() => format!("The check {id} fails"),
-            Some(_) | None => self.sentence(),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -158,17 +149,5 @@ mod tests {
         let sentence = FailingCheck::named(&hostile, &hostile).sentence();
         assert!(!sentence.contains(char::is_control));
         assert!(sentence.len() < 1000, "{sentence}");
-    }
-
-    #[test]
-    fn a_finding_that_can_quote_the_server_needs_captured_responses() {
-        let quote = FailingCheck::named("tools.schema", "words");
-        assert_eq!(quote.sentence(), "The check tools.schema fails: words");
-        assert_eq!(
-            quote.sentence_without_quotes(),
-            "The check tools.schema fails"
-        );
-        let address = FailingCheck::named("net.addresses", "192.0.2.1:443 failed");
-        assert_eq!(address.sentence_without_quotes(), address.sentence());
     }
 }

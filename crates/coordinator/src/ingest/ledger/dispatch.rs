@@ -10,6 +10,7 @@ use super::Delivery;
 use crate::fleet::connections::Identity;
 use crate::ingest::admission::Admission;
 use crate::status::monitor_states::{MonitorStates, RecordContext};
+use crate::status::quotes;
 
 /// Passes a record to the monitor states. An invalid record is counted and has no other effect. The
 /// ledger still marks it as applied, so that the agent does not resend it indefinitely.
@@ -132,7 +133,9 @@ fn for_each_stored(
             continue;
         }
         match v1::Record::decode(&bytes[..]) {
-            Ok(record) => {
+            Ok(mut record) => {
+                // The record may be older than the monitor's setting.
+                quotes::screen_record(states, &mut record);
                 admission.replay(&identity.agent, delivery.spool_epoch, &record);
                 apply(&delivery, seq, record);
             }

@@ -119,6 +119,13 @@ impl MonitorStates {
         }
     }
 
+    /// Returns whether a monitor exists and keeps what its server sent.
+    pub(in crate::status) fn captures_responses(&self, monitor: &str) -> bool {
+        let state = self.lock();
+        let entry = state.monitors.get(monitor);
+        entry.is_some_and(|entry| model::internal::response::is_captured(&entry.labels))
+    }
+
     /// Returns examples of the ways in which a monitor has recently failed.
     pub(crate) fn failures(&self, monitor: &str) -> Vec<Example> {
         let state = self.lock();
@@ -162,13 +169,10 @@ impl MonitorEntry {
 
     /// Remembers the example of a failed probe. Any other probe frees the expired ones.
     fn note_failure(&mut self, example: Option<Box<Example>>, now: Ms) {
-        let Some(mut example) = example else {
+        let Some(example) = example else {
             self.failures.take_if(|it| it.is_expired(now));
             return;
         };
-        if !model::internal::response::is_captured(&self.labels) {
-            example.omit_response();
-        }
         self.failures.get_or_insert_default().add(*example, now);
     }
 

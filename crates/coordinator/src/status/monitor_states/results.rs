@@ -2,7 +2,7 @@
 
 use alerting::internal::ResultHistory;
 use model::MonitorSpec;
-use rpc::internal::{error_results, omit_quotes, v1};
+use rpc::internal::{error_results, v1};
 use verdict::Ms;
 
 use super::{MonitorEntry, RecordContext};
@@ -24,14 +24,10 @@ impl MonitorEntry {
         let interval = self.evaluator.policy().interval;
         self.results.handle_time(began, interval);
 
-        let Some(mut check) = record.result_check.clone() else {
+        let Some(check) = &record.result_check else {
             return;
         };
-        if !model::internal::response::is_captured(&self.labels) {
-            omit_quotes(&mut check);
-        }
-
         self.results
-            .handle_probe(error_results(&check), began, interval, context.is_replayed);
+            .handle_probe(error_results(check), began, interval, context.is_replayed);
     }
 }
