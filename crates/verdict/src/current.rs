@@ -3,6 +3,7 @@
 use model::verdict::{Flag, Verdict};
 
 use crate::labels::{Cause, RuleId, Scope};
+use crate::stand_ins::Steps;
 use crate::transition::share::without_share;
 use crate::{Evidence, Ms, Transition};
 
@@ -97,14 +98,19 @@ pub(crate) struct Unrecovered {
     pub(crate) level: usize,
     /// When the outage was declared.
     pub(crate) since: Ms,
+    /// The steps that failed.
+    pub(crate) steps: Steps,
 }
 
 impl Unrecovered {
     /// Returns the state once `current` is the current verdict.
     pub(crate) fn after(before: Option<Self>, current: &CurrentVerdict) -> Option<Self> {
         if current.verdict == Verdict::Outage {
-            let (level, since) = (current.evidence.level, current.since);
-            return Some(Self { level, since });
+            return Some(Self {
+                level: current.evidence.level,
+                since: current.since,
+                steps: Steps::failing(&current.evidence),
+            });
         }
         before.filter(|_| !implies_success(current.verdict))
     }
@@ -116,6 +122,7 @@ impl Unrecovered {
         Some(Self {
             level: outage.evidence.level,
             since: outage.since.min(now),
+            steps: Steps::failing(&outage.evidence),
         })
     }
 }

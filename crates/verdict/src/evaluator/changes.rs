@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::Step;
 use model::verdict::Verdict;
 
 use super::Evaluator;
@@ -11,6 +12,7 @@ use crate::stages::reports::Agreements;
 use crate::stages::rules::alternative::AlternativeRule;
 use crate::stages::rules::backstop::Unserved;
 use crate::stages::rules::flap::Flaps;
+use crate::stand_ins::Steps;
 use crate::{Ms, Panel, Policy, Transition, Witness};
 
 /// Time that agents are given to receive a new or changed monitor.
@@ -228,6 +230,19 @@ impl Evaluator {
 /// Sets whether failed checks lead slowness in the verdict, so that an ignored warning cannot hide them.
 pub const fn ignore_slowness(evaluator: &mut Evaluator, is_ignored: bool) {
     evaluator.witnesses.ignores_slowness = is_ignored;
+}
+
+/// Sets the steps whose faults the agents cannot end, because they are stand-ins that omit some of the
+/// monitor's settings. Pass none for agents that apply every setting.
+pub fn set_unjudged_steps(evaluator: &mut Evaluator, steps: &[Step], now: Ms) {
+    let steps = Steps::of(steps.iter().copied());
+    let before = std::mem::replace(&mut evaluator.witnesses.unjudged_steps, steps);
+
+    // An upgraded agent stays assigned, and its earlier successes must not end the fault.
+    let has_fault = evaluator.unrecovered.is_some() || evaluator.current.is_explained();
+    if has_fault && before != steps && before != Steps::default() {
+        evaluator.reset_and_probe(now + PROPAGATION_DELAY);
+    }
 }
 
 /// Records an edit that changes what the monitor's probes do or accept.

@@ -5,6 +5,7 @@ pub(crate) mod singled_out;
 use std::cell::Cell;
 
 use super::evidence::{Ballots, Observation, Vote};
+use crate::stand_ins::Steps;
 use crate::witness::Set;
 use crate::{Mesh, Ms, Panel, Policy, Witness};
 
@@ -35,6 +36,8 @@ pub(crate) struct Witnesses {
     pub(crate) is_strict: bool,
     /// Whether the monitor ignores the warning about a slow server.
     pub(crate) ignores_slowness: bool,
+    /// The steps whose faults these agents cannot end. It is empty unless they are stand-ins.
+    pub(crate) unjudged_steps: Steps,
     /// The agents that may not vote, with the [`Mesh::version`] for which that holds.
     faulty: Cell<(Option<u64>, Set)>,
     turnout: Turnout,

@@ -2,6 +2,7 @@
 
 use model::verdict::Verdict;
 
+use super::recovery::awaits_capable_agent;
 use super::{Memory, Proposal};
 use crate::Transition;
 use crate::labels::{Cause, RuleId, is_path_finding};
@@ -70,6 +71,7 @@ pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Propos
         }
     };
     let is_repaired = is_proven
+        && !awaits_capable_agent(view)
         && view.current.verdict == Verdict::Maintenance
         && tally.eligible != 0
         && tally.eligible & !healthy == 0;

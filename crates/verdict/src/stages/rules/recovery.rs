@@ -12,6 +12,7 @@ use crate::current::{Unrecovered, implies_success};
 use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::{Ballots, FAILURE_MEMORY, Samples, Vote, Weight};
 use crate::stages::view::{LevelTally, Tally, View};
+use crate::stand_ins::Steps;
 use crate::transition::Said;
 use crate::witness::Set;
 
@@ -46,6 +47,10 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal
     // A regional or partial fault ends only when no agent fails any more.
     let has_recovered = |level: &LevelTally| level.fail == 0 && level.persistent == 0;
     let was_fault = matches!(was, Verdict::Regional | Verdict::Partial);
+    let unjudged = view.witnesses.unjudged_steps;
+    if was_fault && unjudged.overlaps(Steps::failing(&view.current.evidence)) {
+        return None;
+    }
     let blocked = view.witnesses.blocked & !view.faulty();
     let has_vote = view.set_of(|it| view.ballots.has_fresh_vote(it, view.policy.ttl(), view.now));
     let is_asked = view.set_of(|it| !view.ballots[it].is_abstaining) & !view.overdue;
@@ -105,8 +110,18 @@ pub(super) fn require_recovery(
     limited.or_else(|| is_stale.then(|| unknown.with_reason(Cause::NoEvidence)))
 }
 
+/// Returns whether an outage is open that the present agents cannot end, because they are stand-ins.
+pub(super) fn awaits_capable_agent(view: &View) -> bool {
+    let unjudged = view.witnesses.unjudged_steps;
+    view.unrecovered
+        .is_some_and(|outage| unjudged.overlaps(outage.steps))
+}
+
 /// Returns whether some agent has succeeded since the outage began, and fails on no level.
 fn has_succeeded(view: &View, outage: Unrecovered, tally: &Tally, memory: &Memory) -> bool {
+    if awaits_capable_agent(view) {
+        return false;
+    }
     if let Some(rule) = &memory.alternative_rule {
         let (_, ok) = rule.failing_and_ok();
         return ok != 0;
