@@ -40,6 +40,10 @@ pub struct Gate {
     /// Why the checks of the monitor's widgets do not allow a promotion yet, as a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) missing_widgets: Option<String>,
+    /// Which agents to upgrade, if stand-ins have probed during the gate. It is never cleared, because
+    /// their successes remain in the statistics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) upgrade_advice: Option<String>,
     pub(crate) rollback: RollbackTests,
     pub(crate) thresholds: Vec<Threshold>,
     pub(crate) conditions: Vec<External>,
@@ -72,6 +76,7 @@ impl Gate {
             is_weak: false,
             usual_refusals: 0.0,
             missing_widgets: None,
+            upgrade_advice: None,
             rollback: RollbackTests::default(),
             thresholds: spec
                 .thresholds
@@ -298,6 +303,7 @@ impl Gate {
                 .map(|period| now + ms(period.duration()));
         } else if (now >= self.timeout_at() && self.late_agents(self.timeout_at()).is_empty())
             || !self.could_have_witnesses()
+            || (self.upgrade_advice.is_some() && missing.len() == 1)
             || self.conditions.iter().any(External::has_failed_for_good)
         {
             self.decide(Decision::Inconclusive, missing.join(" "), now);

@@ -27,6 +27,7 @@ impl Gate {
                 .or_else(|| self.delay())
                 .into_iter()
                 .chain(weakness)
+                .chain(self.missing_upgrade())
                 .collect();
         }
         let mut missing = self
@@ -51,6 +52,7 @@ impl Gate {
             }
         }
         missing.extend(self.missing_widgets.clone());
+        missing.extend(self.missing_upgrade());
         let late = self.late_agents(self.observe_until());
         if !late.is_empty() {
             missing.push(waiting_for(&late));
@@ -90,6 +92,14 @@ impl Gate {
             "A promotion needs results from two agents that differ in both region and provider."
         };
         Some(sentence.to_owned())
+    }
+
+    fn missing_upgrade(&self) -> Option<String> {
+        let advice = self.upgrade_advice.as_ref()?;
+        Some(format!(
+            "Older agents have probed without some of the monitor's settings, so this gate cannot \
+             promote. Before the next gate, {advice}."
+        ))
     }
 
     fn missing_version(&self) -> Option<String> {

@@ -64,4 +64,6 @@ pub struct Observation {
     pub breaking_since: Option<Ms>,
     /// Whether the agents check the monitor's widgets.
     pub checks_widgets: bool,
+    /// Which agents to upgrade, as a clause, if they are stand-ins that omit some of the monitor's settings.
+    pub upgrade_advice: Option<String>,
 }

@@ -308,3 +308,20 @@ fn gate_explains_a_delay_from_the_start_and_what_its_failures_mean() {
         "2 of 20 probes failed (10.0%). A promotion needs less than 5%."
     );
 }
+
+#[test]
+fn stand_ins_can_roll_back_but_never_promote() {
+    for (is_broken, decision) in [(false, Inconclusive), (true, Rollback)] {
+        let mut run = Run::lenient(PAIR);
+        run.seen.upgrade_advice = Some("upgrade the agent eu/a/1".to_owned());
+        run.run(PAIR, 0..40, |_, _| fails(is_broken));
+
+        // Their successes remain in the statistics after an upgrade.
+        run.seen.upgrade_advice = None;
+        run.restart(40);
+        let gate = run.run(PAIR, 40..50, |_, _| fails(is_broken));
+
+        assert_eq!(gate.decision, decision);
+        assert_eq!(gate.why.contains("upgrade the agent eu/a/1"), !is_broken);
+    }
+}

@@ -94,6 +94,10 @@ impl Watch {
 
     /// Reports the interval, which changes with the other gates on the origin, and the agents.
     pub(super) fn observe_schedule(&mut self, seen: &Observation, now: Ms) {
+        if seen.upgrade_advice.is_some() && self.core.decision() == Decision::Pending {
+            self.core.upgrade_advice.clone_from(&seen.upgrade_advice);
+        }
+
         let Some(interval) = seen.interval else {
             return;
         };
