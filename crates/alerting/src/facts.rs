@@ -69,6 +69,11 @@ pub trait Facts<E> {
     fn rejects_tools(&self, _name: &str) -> bool {
         false
     }
+    /// Returns a clause that names the agents to upgrade, if all live agents of a monitor are too old
+    /// for one of its settings.
+    fn upgrade_advice(&self, _name: &str) -> Option<String> {
+        None
+    }
     /// Returns a monitor's labels and contacts.
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, E>;
     /// Returns the latest deploy at or before `at`.

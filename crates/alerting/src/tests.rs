@@ -46,6 +46,9 @@ impl Facts<()> for Monitors<'_> {
     fn location(&self, _: &str) -> Option<(String, String)> {
         None
     }
+    fn upgrade_advice(&self, name: &str) -> Option<String> {
+        (name == "outdated").then(|| "upgrade the agent us".to_owned())
+    }
     async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
         Ok(Some(MonitorInfo {
             labels: BTreeMap::from([("team".into(), name.into())]),
@@ -198,4 +201,15 @@ fn a_scan_reads_a_limited_number_of_unseen_monitors() {
         (later.members.len(), later.raised_at),
         (names.len(), first.raised_at)
     );
+}
+
+#[test]
+fn page_about_a_monitor_with_only_outdated_agents_says_to_upgrade_them() {
+    let mut tracker = Tracker::default();
+    scan(&mut tracker, &["outdated"], &[true], START);
+
+    let record = tracker.engine.records().next().unwrap();
+    let text = format!("{:?}", record.render(|_| true));
+    assert!(text.contains("upgrade the agent us"), "{text}");
+    assert!(!text.contains("add one"), "{text}");
 }

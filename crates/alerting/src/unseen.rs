@@ -55,7 +55,7 @@ enum Obstacle {
 }
 
 impl Obstacle {
-    fn condition(self, gap: &Gap) -> Condition {
+    fn condition(self, gap: &Gap, upgrade_advice: Option<&str>) -> Condition {
         let (reason, lack, fix) = match self {
             Self::MeshDown => (
                 "no_agents",
@@ -71,6 +71,8 @@ impl Obstacle {
             ),
             Self::UnusableResults => ("no_usable_evidence", "no usable evidence", None),
         };
+        let upgrade = upgrade_advice.map(|advice| format!("To fix this, {advice}"));
+        let fix = upgrade.as_deref().or(fix);
         let fix = gap.is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
         let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();
         let headline = if self == Self::MeshDown && gap.is_coordinator_cut {
@@ -101,7 +103,7 @@ fn mesh_condition(gap: &Gap) -> Condition {
         "No agent is working, so outages are not detected"
     };
 
-    let mut condition = Obstacle::MeshDown.condition(gap);
+    let mut condition = Obstacle::MeshDown.condition(gap, None);
     title.clone_into(&mut condition.details.headline);
     condition.group = Group::Alone;
     condition
@@ -211,7 +213,8 @@ impl Tracker {
                 mesh = Signal::Failing(mesh_condition(&gap));
             }
             let signal = if is_due {
-                Signal::Failing(obstacle.condition(&gap))
+                let advice = facts.upgrade_advice(&sight.name);
+                Signal::Failing(obstacle.condition(&gap, advice.as_deref()))
             } else {
                 Signal::Unknown
             };

@@ -48,8 +48,8 @@ impl Detector for ResultDetector {
                 ResultState::Errors { since, errors, .. } => {
                     let tools = Vec::from_iter(errors.iter().map(|error| error.tool.clone()));
                     let headline = format!("returns errors from {}", names(&tools, "tools"));
-                    let condition =
-                        warning(ERROR_RESULT, headline, summary(monitor, errors), *since);
+                    let summary = summary(facts, monitor, errors);
+                    let condition = warning(ERROR_RESULT, headline, summary, *since);
                     Some(Detection::new(
                         engine,
                         subject,
@@ -64,12 +64,17 @@ impl Detector for ResultDetector {
 }
 
 /// Quotes the errors. The command has no character that a chat service changes.
-fn summary(monitor: &str, errors: &[ErrorResult]) -> String {
+fn summary<E>(facts: &impl Facts<E>, monitor: &str, errors: &[ErrorResult]) -> String {
     let sentences = errors
         .iter()
         .map(|error| format!("The tool {}. ", error.sentence()));
     let quotes = String::from_iter(sentences);
-    format!(
-        "{quotes}To be paged for this, run: parallax monitor edit {monitor} --fail-on-error-result"
-    )
+
+    let command = format!("run: parallax monitor edit {monitor} --fail-on-error-result");
+    let fix = match facts.upgrade_advice(monitor) {
+        Some(advice) if facts.options(monitor).fail_on_error_result => format!("{advice}."),
+        Some(advice) => format!("{advice}. Then {command}"),
+        None => command,
+    };
+    format!("{quotes}To be paged for this, {fix}")
 }
