@@ -1,5 +1,6 @@
 //! Connected agents: their streams, failure domains and peers, and the commands sent to them.
 
+pub(crate) mod capabilities;
 pub(crate) mod commands;
 pub(crate) mod connections;
 pub(crate) mod contacts;

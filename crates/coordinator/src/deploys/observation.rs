@@ -142,12 +142,15 @@ impl Deploys {
         };
         let budgets = &self.assigner.budgets;
         let assignments = &self.assigner.assignments;
+        let outdated = assignments.outdated(id.as_str());
+        let stand_ins = outdated.filter(|outdated| outdated.are_standing_in);
         Observation {
             agents: witnesses.iter().map(state).collect(),
             interval: budgets.gate_interval(id).or(budgets.interval(id)),
             is_strict: monitor.is_some_and(|it| it.spec.policy.is_strict()),
             checks_widgets: assignments.options.get(id.as_str()).widgets
                 && !assignments.checks_only_login(id),
+            upgrade_advice: stand_ins.map(|stand_ins| stand_ins.advice()),
             ..Observation::default()
         }
     }

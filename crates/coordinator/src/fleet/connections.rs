@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::capabilities::Capabilities;
 use crate::fleet::failure_domains::FailureDomains;
 use crate::fleet::reports::AgentReports;
 
@@ -95,7 +96,6 @@ struct Agent {
     version: String,
     network: Option<String>,
     resolver: Option<String>,
-    unsupported_fields: Vec<&'static str>,
     session: u64,
     streams: u32,
     has_reported: bool,
@@ -112,7 +112,6 @@ impl Agent {
             version: String::new(),
             network: None,
             resolver: None,
-            unsupported_fields: Vec::new(),
             session: 0,
             streams: 0,
             has_reported: false,
@@ -128,6 +127,7 @@ impl Agent {
 pub(crate) struct Fleet {
     pub(crate) reports: AgentReports,
     agents: Mutex<BTreeMap<String, Agent>>,
+    capabilities: Mutex<BTreeMap<String, Capabilities>>,
     /// Revoked agents that the store still lists as members because it was not accepting writes.
     blocked: Mutex<BTreeSet<String>>,
     /// Monitors withheld from agents because a required write failed, summed over all agents.
@@ -185,6 +185,7 @@ impl Fleet {
     /// Removes an agent that is no longer a member.
     pub(crate) fn remove(&self, agent: &str) {
         self.lock().remove(agent);
+        self.capabilities.lock().remove(agent);
         self.reports.remove(agent);
     }
 
@@ -227,22 +228,25 @@ impl Fleet {
         }
     }
 
-    /// Records the monitor fields that an agent is too old to apply.
+    /// Records the monitor fields that a connecting agent is too old to apply.
     pub(crate) fn set_unsupported_fields(&self, agent: &str, fields: Vec<&'static str>) {
-        if let Some(agent) = self.lock().get_mut(agent) {
-            agent.unsupported_fields = fields;
-        }
+        let capabilities = Capabilities {
+            unsupported_fields: fields,
+            is_absent: false,
+        };
+        self.capabilities.lock().insert(agent.into(), capabilities);
     }
 
-    /// Returns those fields for each agent that is known to have any.
-    pub(crate) fn unsupported_fields(&self) -> BTreeMap<String, Vec<&'static str>> {
-        let agents = self.lock();
-        let older = agents
-            .iter()
-            .filter(|it| !it.1.unsupported_fields.is_empty());
-        older
-            .map(|(id, it)| (id.clone(), it.unsupported_fields.clone()))
-            .collect()
+    /// Applies the stored capabilities, which are newer than those from an earlier term as leader.
+    pub(crate) fn restore_capabilities(&self, mut stored: BTreeMap<String, Capabilities>) {
+        let reported = self.capabilities();
+        stored.retain(|agent, _| !(reported.contains_key(agent) && self.is_connected(agent)));
+        self.capabilities.lock().extend(stored);
+    }
+
+    /// Returns the known capabilities, by agent name.
+    pub(crate) fn capabilities(&self) -> BTreeMap<String, Capabilities> {
+        self.capabilities.lock().clone()
     }
 
     /// Returns the failure domains of each agent.

@@ -3,6 +3,7 @@
 mod encryption;
 mod hello;
 mod loading;
+mod reduced_probe;
 mod sent_schedule;
 
 use std::pin::Pin;

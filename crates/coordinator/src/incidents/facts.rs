@@ -88,6 +88,11 @@ impl Facts<StoreError> for Lookup<'_> {
         Some((identity.region, identity.provider))
     }
 
+    fn upgrade_advice(&self, name: &str) -> Option<String> {
+        let outdated = self.service.sources.assignments.outdated(name)?;
+        outdated.has_live_agent.then(|| outdated.advice())
+    }
+
     fn monitor_count(&self, agent: &str) -> Option<usize> {
         self.service.sources.assignments.monitor_count(agent)
     }

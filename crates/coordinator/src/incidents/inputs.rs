@@ -31,7 +31,7 @@ pub(super) fn collect(sources: &Sources, known: &BTreeSet<Subject>) -> (Inputs, 
     let inputs = Inputs {
         network: collector.network(),
         widgets: collector.widgets(sources),
-        results: collector.results(),
+        results: collector.results(sources),
         contracts: collector.contracts(),
         expiries: collector.expiries(&expiring.collect()),
     };
@@ -86,11 +86,21 @@ impl Collector<'_> {
         })
     }
 
-    fn results(&mut self) -> BTreeMap<String, ResultState> {
+    fn results(&mut self, sources: &Sources) -> BTreeMap<String, ResultState> {
         let mut names = self.warned(|concern| concern == Concern::ErrorResults);
         names.extend(self.summaries.with_error_results());
 
-        self.read(names, |row| Some(row.summary.results))
+        self.read(names, |row| {
+            // Stand-ins cannot end the warning, and no page replaces it while they probe.
+            let outdated = sources.assignments.outdated(&row.monitor.name);
+            let is_held = outdated.is_some_and(|outdated| outdated.omits_result_checks());
+            match row.summary.results {
+                ResultState::Off | ResultState::Sound { .. } if is_held => {
+                    Some(ResultState::Unknown)
+                }
+                state => Some(state),
+            }
+        })
     }
 
     fn contracts(&mut self) -> BTreeMap<String, ToolList> {

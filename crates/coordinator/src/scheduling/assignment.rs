@@ -7,6 +7,7 @@
 mod batch;
 mod members;
 mod restore;
+mod stand_ins;
 mod stored;
 mod table;
 
@@ -21,7 +22,7 @@ use verdict::Witness;
 
 use crate::base::sync::{ChangeSignal, WriteLock};
 use crate::fleet::connections::Fleet;
-use crate::fleet::failure_domains;
+use crate::fleet::{capabilities, failure_domains};
 use crate::identity::roster;
 use crate::scheduling::placement::{Placement, Update};
 use crate::scheduling::request_budget::{Budgeting, ChangedIntervals, RequestBudgets};
@@ -30,6 +31,7 @@ use batch::Pending;
 
 pub(crate) use members::{Members, Selector};
 pub(crate) use restore::PAGE_SIZE;
+pub(crate) use stand_ins::Outdated;
 pub(crate) use stored::StoredPlacement;
 pub(crate) use table::{Assignments, Scheduled, Subscription};
 
@@ -174,6 +176,17 @@ impl Assigner {
     /// write lock.
     pub(crate) async fn reassign(&self, is_forced: bool) -> Result<(), StoreError> {
         let members = self.members().await?;
+        let result = self.assign_all(Arc::clone(&members), is_forced).await;
+
+        // The next poll repeats a failed write, so it needs no further pass over the monitors.
+        let agents = members.capabilities_to_store();
+        if let Err(error) = capabilities::write(&self.store, &agents).await {
+            tracing::debug!(%error, "cannot store the capabilities of agents; retrying");
+        }
+        result
+    }
+
+    async fn assign_all(&self, members: Arc<Members>, is_forced: bool) -> Result<(), StoreError> {
         let applied = Arc::clone(&self.applied.lock());
         if !is_forced && members == applied {
             return Ok(());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::monitor::WarningKind;
-use model::{Monitor, MonitorId, MonitorOptions, MonitorSpec};
+use model::{Monitor, MonitorId, MonitorOptions, MonitorSpec, Step};
 use parking_lot::Mutex;
 use rpc::v1;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,9 @@ pub(crate) enum Update {
         id: MonitorId,
         #[serde(with = "encoding::witnesses")]
         witnesses: Vec<Witness>,
+        /// The steps whose faults the agents cannot end. It is empty unless they are stand-ins.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unjudged_steps: Vec<Step>,
         interval: Duration,
     },
     /// The effective interval after throttling.
@@ -273,11 +276,12 @@ impl Placement {
             Update::Agents {
                 id,
                 witnesses,
+                unjudged_steps,
                 interval,
             } => {
                 let agents = witnesses.iter().map(|witness| witness.agent.clone());
                 let agents: Vec<String> = agents.collect();
-                states.assign(id.as_str(), witnesses, now);
+                states.assign_with_limits(id.as_str(), witnesses, &unjudged_steps, now);
                 if let Some(previous) = admission.assign(&id, interval, &agents, now_ms) {
                     self.unstored.lock().insert(id, previous);
                 }

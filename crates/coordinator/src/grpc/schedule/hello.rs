@@ -7,6 +7,7 @@ use rpc::internal::v1;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
+use crate::fleet::capabilities::CLIENT_CERT;
 use crate::fleet::failure_domains;
 use crate::identity::tls::AgentCertificate;
 use crate::state::AppState;
@@ -37,7 +38,7 @@ pub(super) fn record_address(state: &Arc<AppState>, agent: &str, certificate: &A
 /// Returns the monitor fields that an agent is too old to apply.
 pub(super) fn unsupported_fields(hello: &v1::WatchHello) -> Vec<&'static str> {
     let mut fields = rpc::internal::unknown_options(hello);
-    fields.extend((!hello.shows_certificates).then_some("client_cert"));
+    fields.extend((!hello.shows_certificates).then_some(CLIENT_CERT));
     fields
 }
 

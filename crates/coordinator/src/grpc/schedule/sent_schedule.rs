@@ -12,6 +12,7 @@ use model::MonitorId;
 use rpc::internal::v1::ScheduleItem;
 use store::{DynStore, StoreError};
 
+use super::reduced_probe::reduce;
 use crate::credentials::Credentials;
 use crate::credentials::disclosure_log::DisclosureLog;
 use crate::fleet::connections::Fleet;
@@ -27,8 +28,7 @@ pub(super) struct SentSchedule<'a> {
     assigner: &'a Assigner,
     credentials: &'a Credentials,
     agent: &'a str,
-    /// The agent gets no monitor with one of these fields. Ignoring it would look like a fault of
-    /// the target.
+    /// The agent gets no probe with one of these fields. As a stand-in, it gets a reduced one.
     unsupported_fields: Vec<&'static str>,
     pub(super) subscription: Subscription<'a>,
     /// The last monitor that the snapshot has visited.
@@ -120,10 +120,13 @@ impl<'a> SentSchedule<'a> {
     }
 
     fn is_supported(&self, monitor: &Scheduled) -> bool {
-        !monitor
-            .definition
-            .selector
-            .needs_any(&self.unsupported_fields)
+        let selector = &monitor.definition.selector;
+        !selector.needs_any(&self.unsupported_fields) || self.stands_in(monitor)
+    }
+
+    fn stands_in(&self, monitor: &Scheduled) -> bool {
+        let selector = &monitor.definition.selector;
+        monitor.is_stand_in && selector.allows_stand_in(&self.unsupported_fields)
     }
 
     /// Builds the items of `monitors` after storing what they need. A monitor that cannot be sent
@@ -134,7 +137,12 @@ impl<'a> SentSchedule<'a> {
             planner::fill_ordinals(self.store, assignments, self.agent, &mut monitors).await;
         let (now, mut items) = (since_epoch(), Vec::with_capacity(monitors.len()));
         for monitor in &monitors {
-            let item = planner::item(monitor, budgets, now);
+            let mut item = planner::item(monitor, budgets, now);
+            if self.stands_in(monitor)
+                && let Some(probe) = item.as_mut().and_then(|item| item.probe.as_mut())
+            {
+                reduce(probe, &self.unsupported_fields);
+            }
             if item.is_some() {
                 self.withheld.remove(monitor.id.as_str());
             } else {

@@ -1,4 +1,5 @@
-//! Warns when a monitor's `regions` and `agent_labels` select no agent, or name an unknown region.
+//! Warns when a monitor's `regions` and `agent_labels` select no agent or only outdated ones, or name
+//! an unknown region.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,7 @@ use model::monitor::FieldError;
 
 use super::{Warning, list, unwatched};
 use crate::fleet::regions::RegionFilter;
-use crate::scheduling::assignment::{Members, Selector};
+use crate::scheduling::assignment::{Members, Outdated, Selector};
 
 /// The Jaro-Winkler similarity from which a region is suggested.
 const MIN_SIMILARITY: f64 = 0.75;
@@ -24,6 +25,9 @@ pub(crate) fn warning(
                      add one with `parallax agents add`";
         return Some(unwatched("/regions", cause));
     }
+    if let Some(outdated) = members.outdated(&Selector::of(spec)) {
+        return Some(upgrade_warning(&outdated));
+    }
     let filter = RegionFilter::new(&spec.regions);
     let all = members.locations.values();
     let known: BTreeSet<&str> = all.map(|location| location.region.as_str()).collect();
@@ -35,10 +39,8 @@ pub(crate) fn warning(
         return unknown.map(|cause| unwatched("/regions", &cause));
     }
     if members.selected_by(spec).next().is_some() {
-        // Without such a field, the assigner is about to assign these agents.
-        let field = Selector::of(spec).needs.into_iter().next()?;
-        let cause = format!("its agents are too old to apply `{field}`; upgrade them");
-        return Some(unwatched(&format!("/{field}"), &cause));
+        // The assigner is about to assign these agents.
+        return None;
     }
     if spec.agent_labels.is_empty() {
         let cause = format!(
@@ -52,6 +54,20 @@ pub(crate) fn warning(
         "/agent_labels",
         &missing_labels(spec, &filter, members),
     ))
+}
+
+fn upgrade_warning(outdated: &Outdated) -> Warning {
+    let pointer = format!("/{}", outdated.fields.first().unwrap_or(&"regions"));
+    let advice = outdated.advice();
+    if !outdated.are_standing_in {
+        return unwatched(&pointer, &format!("its agents are too old; {advice}"));
+    }
+
+    let detail = format!(
+        "some settings are not checked: {advice}. Until then, older agents probe without them. \
+         Their failures count, but their successes end no tool's outage and promote no gate"
+    );
+    FieldError::new(pointer, detail).into()
 }
 
 /// Describes the regions that the monitor names but that have no agent.

@@ -62,6 +62,7 @@ impl Assigner {
                 self.placement.send(Update::Agents {
                     id: monitor.id.clone(),
                     witnesses: members.witnesses(agents),
+                    unjudged_steps: members.unjudged_steps(&monitor.definition.selector, agents),
                     interval: self.shortest_interval(&monitor.id, monitor.definition.interval),
                 });
                 self.budgets
@@ -77,8 +78,12 @@ impl Assigner {
         self.publish_intervals(intervals);
         for (monitor, agents) in batch.into_iter().zip(&chosen) {
             let (id, ordinals) = (&monitor.id, &monitor.ordinals);
+            let selector = &monitor.definition.selector;
+            let has_stand_ins = agents
+                .iter()
+                .any(|agent| members.can_stand_in(selector, agent));
             self.assignments
-                .set(id, monitor.definition, agents, ordinals);
+                .set(id, monitor.definition, agents, has_stand_ins, ordinals);
         }
         stored.and(self.placement.flush(&self.store).await)
     }

@@ -7,6 +7,7 @@ use model::{MonitorDefinition, MonitorSpec};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
 
+use crate::fleet::capabilities::{CLIENT_CERT, Capabilities};
 use crate::fleet::connections::Fleet;
 use crate::fleet::failure_domains::{self, FailureDomains};
 use crate::fleet::regions::RegionFilter;
@@ -18,23 +19,33 @@ pub(crate) struct Selector {
     regions: Vec<String>,
     labels: BTreeMap<String, String>,
     /// The fields that are set, and that older agents cannot apply.
-    pub(crate) needs: Vec<String>,
+    pub(super) needs: Vec<String>,
+    checks_only_login: bool,
 }
 
 impl Selector {
     /// Copies the fields from `spec`.
     pub(crate) fn of(spec: &MonitorDefinition) -> Self {
         let mut needs = Vec::from_iter(model::internal::required_capabilities(spec));
-        needs.extend(spec.client_key.as_ref().map(|_| "client_cert".to_owned()));
+        needs.extend(spec.client_key.as_ref().map(|_| CLIENT_CERT.to_owned()));
         Self {
             regions: spec.regions.clone(),
             labels: spec.agent_labels.clone(),
             needs,
+            checks_only_login: spec.checks_only_login(),
         }
     }
 
     pub(crate) fn needs_any(&self, fields: &[&str]) -> bool {
         self.needs.iter().any(|it| fields.contains(&it.as_str()))
+    }
+
+    /// Returns whether an agent lacks some of the settings, and can probe without them. A healthy
+    /// server refuses a probe that lacks its certificate, or that does not expect to end at the login.
+    pub(crate) fn allows_stand_in(&self, unsupported_fields: &[&str]) -> bool {
+        let lacks = |field: &str| unsupported_fields.contains(&field) && self.needs_any(&[field]);
+        let is_refused = lacks(CLIENT_CERT) || (self.checks_only_login && lacks("login_check"));
+        self.needs_any(unsupported_fields) && !is_refused
     }
 }
 
@@ -47,9 +58,9 @@ pub(crate) struct Members {
     pub(super) unrouted: BTreeSet<String>,
     /// Agents that are silent, quarantined or locked.
     pub(super) unavailable: BTreeSet<String>,
-    /// The monitor fields that each older agent cannot apply. An agent that cannot vote on a monitor
-    /// must not count towards the size of its majority.
-    pub(super) unsupported_fields: BTreeMap<String, Vec<&'static str>>,
+    /// The capabilities that are known. An agent that cannot vote on a monitor must not count towards
+    /// the size of its majority.
+    pub(super) capabilities: BTreeMap<String, Capabilities>,
     /// The known failure domains of each agent, in addition to its region and provider.
     pub(super) domains: BTreeMap<String, FailureDomains>,
 }
@@ -58,7 +69,7 @@ impl Members {
     /// Returns the agents of the roster that are not revoked. Each counts as alive.
     pub(super) fn of(roster: Vec<Member>, fleet: &Fleet) -> Self {
         let mut members = Self {
-            unsupported_fields: fleet.unsupported_fields(),
+            capabilities: fleet.capabilities(),
             domains: fleet.failure_domains(),
             ..Self::default()
         };
@@ -77,6 +88,9 @@ impl Members {
             }
             members.locations.insert(agent, member.location);
         }
+        members
+            .capabilities
+            .retain(|agent, _| members.locations.contains_key(agent));
         failure_domains::fill_unknown(&mut members.domains, members.locations.keys());
         members
     }
@@ -93,13 +107,26 @@ impl Members {
         all.filter(move |location| is_eligible(&regions, &spec.agent_labels, location))
     }
 
-    /// Returns the pool of agents that are eligible for a monitor.
-    pub(super) fn pool(&self, selector: &Selector) -> Pool<'_> {
+    /// Like [`Self::selected_by`], for a selector.
+    pub(super) fn eligible<'a>(
+        &'a self,
+        selector: &Selector,
+    ) -> impl Iterator<Item = &'a Location> {
         let regions = RegionFilter::new(&selector.regions);
-        let locations = self.locations.values().filter(|location| {
-            let unsupported = self.unsupported_fields.get(&location.agent);
-            !unsupported.is_some_and(|it| selector.needs_any(it))
-                && is_eligible(&regions, &selector.labels, location)
+        let all = self.locations.values();
+        all.filter(move |location| is_eligible(&regions, &selector.labels, location))
+    }
+
+    /// Returns the pool of a monitor: the eligible agents that support its settings, or the stand-ins.
+    pub(super) fn pool(&self, selector: &Selector) -> Pool<'_> {
+        let outdated = self.outdated(selector);
+        let needs_stand_ins = outdated.is_some_and(|outdated| outdated.are_standing_in);
+        let locations = self.eligible(selector).filter(|location| {
+            if needs_stand_ins {
+                self.can_stand_in(selector, &location.agent)
+            } else {
+                !selector.needs_any(self.unsupported_fields(&location.agent))
+            }
         });
         let candidates = locations.map(|location| Candidate {
             agent: &location.agent,
@@ -117,10 +144,13 @@ impl Members {
             .collect()
     }
 
-    /// Returns the agents whose location or failure domains differ from those in `before`.
+    /// Returns the agents whose location, failure domains or capabilities differ from those in `before`.
     pub(super) fn changed_since(&self, before: &Self) -> BTreeSet<String> {
         let agents = self.locations.keys();
-        let changed = agents.filter(|agent| self.witness(agent) != before.witness(agent));
+        let changed = agents.filter(|agent| {
+            self.witness(agent) != before.witness(agent)
+                || self.unsupported_fields(agent) != before.unsupported_fields(agent)
+        });
         changed.cloned().collect()
     }
 
@@ -168,6 +198,10 @@ mod tests {
             private: false,
             labels: labels(&[]),
         };
+        let older = Capabilities {
+            unsupported_fields: vec![CLIENT_CERT],
+            is_absent: false,
+        };
         let members = Members {
             locked: BTreeSet::new(),
             unrouted: BTreeSet::new(),
@@ -175,7 +209,7 @@ mod tests {
                 .map(|agent| (agent.into(), location(agent)))
                 .into(),
             unavailable: BTreeSet::new(),
-            unsupported_fields: [("eu-1".into(), vec!["client_cert"])].into(),
+            capabilities: [("eu-1".into(), older)].into(),
             domains: BTreeMap::new(),
         };
         let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());

@@ -5,8 +5,9 @@ use model::{Monitor, MonitorId};
 use store::{DynStore, Store as _, StoreError};
 
 use super::batch::{ASSIGNMENTS, yield_periodically};
-use super::{Assigner, warn_about_shared_networks};
+use super::{Assigner, Selector, warn_about_shared_networks};
 use crate::base::retry::with_retries;
+use crate::fleet::capabilities;
 use crate::fleet::connections::Identity;
 use crate::identity::roster;
 use crate::ingest::admission::PreviousInterval;
@@ -42,6 +43,8 @@ impl Assigner {
     /// the coordinator stopped, so one that was connected has its full time to reconnect.
     pub(crate) async fn restore_agents(&self) -> Result<(), StoreError> {
         self.assignments.options.load(&self.store).await?;
+        self.fleet
+            .restore_capabilities(capabilities::read(&self.store).await?);
         let graces = graces::read(&self.store).await?;
         for location in self.members().await?.locations.values().cloned() {
             self.states.restore_agent(
@@ -157,8 +160,10 @@ impl Assigner {
             self.placement.send(Update::spec(monitor.clone(), &options));
             self.send_history(monitor, &ordinals, previous);
             let agents = self.assignments.watchers(id).unwrap_or_default();
+            let selector = Selector::of(&self.assignments.options.definition(monitor));
             self.placement.send(Update::Agents {
                 id: id.clone(),
+                unjudged_steps: members.unjudged_steps(&selector, &agents),
                 witnesses: members.witnesses(&agents),
                 interval: self.shortest_interval(id, configured),
             });

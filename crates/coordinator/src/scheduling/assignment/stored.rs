@@ -12,6 +12,7 @@ use super::{Members, Selector};
 use crate::base::monitor_options::OPTIONS;
 use crate::base::sync::yield_after_slice;
 use crate::base::table::{OnCorrupt, Table};
+use crate::fleet::capabilities;
 use crate::fleet::connections::Fleet;
 use crate::fleet::failure_domains::FailureDomains;
 use crate::identity::roster::Member;
@@ -55,6 +56,9 @@ impl StoredPlacement {
         members
             .domains
             .extend(DOMAINS.get(store, ROW).await?.unwrap_or_default());
+        members
+            .capabilities
+            .extend(capabilities::read(store).await?);
         Ok(Self { members })
     }
 
@@ -91,6 +95,9 @@ impl StoredPlacement {
                 _ => Vec::new(),
             };
             let witnesses = self.members.witnesses(&agents);
+            let unjudged_steps = self
+                .members
+                .unjudged_steps(&Selector::of(&definition), &agents);
             updates.push([
                 Update::spec(monitor, &definition.options),
                 Update::History {
@@ -102,6 +109,7 @@ impl StoredPlacement {
                 Update::Agents {
                     id,
                     witnesses,
+                    unjudged_steps,
                     interval,
                 },
             ]);

@@ -10,7 +10,7 @@ use model::{Monitor, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
 use verdict::Witness;
 
-use super::Members;
+use super::{Members, Outdated};
 use crate::base::monitor_options::AppliedOptions;
 use crate::base::sync::Latch;
 use crate::scheduling::planner::Definition;
@@ -56,6 +56,8 @@ struct Entry {
     watchers: Box<[Watcher]>,
     /// The agent whose schedule includes the unauthenticated check.
     auth_checker: Option<AgentNumber>,
+    /// Whether the agents probe without the settings that they lack.
+    has_stand_ins: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -114,6 +116,16 @@ impl Assignments {
         self.members().witnesses(&agents)
     }
 
+    /// Returns the agents to upgrade, if no live agent supports all of a monitor's settings.
+    pub(crate) fn outdated(&self, monitor: &str) -> Option<Outdated> {
+        let id: MonitorId = monitor.parse().ok()?;
+        let definition = Arc::clone(&self.lock().monitors.get(&id)?.definition);
+        if definition.max_agents == 0 {
+            return None;
+        }
+        self.members().outdated(&definition.selector)
+    }
+
     /// Returns whether a monitor is assigned to an agent.
     pub(crate) fn is_assigned(&self, monitor: &MonitorId, agent: &str) -> bool {
         let index = self.lock();
@@ -170,6 +182,7 @@ impl Assignments {
         monitor: &MonitorId,
         definition: Arc<Definition>,
         agents: &[String],
+        has_stand_ins: bool,
         ordinals: &[(String, u32)],
     ) {
         let mut index = self.lock();
@@ -192,6 +205,7 @@ impl Assignments {
                 .flatten(),
             definition,
             watchers,
+            has_stand_ins,
         };
         for entry in old.iter().chain([&new]) {
             for Watcher { agent, .. } in &entry.watchers {
@@ -295,9 +309,14 @@ impl Entry {
     }
 
     /// Returns the values that determine an agent's item, or `None` if the agent is not assigned.
-    fn version(&self, agent: AgentNumber) -> Option<(u64, bool)> {
+    fn version(&self, agent: AgentNumber) -> Option<(u64, bool, bool)> {
         self.watcher(agent)?;
-        Some((self.definition.generation, self.auth_checker == Some(agent)))
+        let is_auth_checker = self.auth_checker == Some(agent);
+        Some((
+            self.definition.generation,
+            is_auth_checker,
+            self.has_stand_ins,
+        ))
     }
 }
 
@@ -314,6 +333,7 @@ impl Assignments {
             id,
             Arc::new(Definition::of(monitor.generation, &monitor.spec.into())),
             agents,
+            false,
             &[],
         );
     }

@@ -5,7 +5,7 @@ mod agents;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
-use model::{MonitorSpec, RegionState};
+use model::{MonitorSpec, RegionState, Step};
 use verdict::evaluator::CurrentVerdict;
 use verdict::internal::{AddressView, Baselines, Finding, finding_list, network_findings};
 use verdict::transition::Share;
@@ -122,8 +122,20 @@ impl MonitorStates {
         }
     }
 
-    /// Sets the agents that are assigned to a monitor.
+    /// Like [`Self::assign_with_limits`], for agents that support all settings.
+    #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn assign(&self, monitor: &str, witnesses: Vec<Witness>, now: Instant) {
+        self.assign_with_limits(monitor, witnesses, &[], now);
+    }
+
+    /// Sets the agents that are assigned to a monitor, and the steps whose faults they cannot end.
+    pub(crate) fn assign_with_limits(
+        &self,
+        monitor: &str,
+        witnesses: Vec<Witness>,
+        unjudged_steps: &[Step],
+        now: Instant,
+    ) {
         let at = self.clock.ms(now);
         let mut state = self.lock();
         let State { monitors, mesh, .. } = &mut *state;
@@ -134,6 +146,7 @@ impl MonitorStates {
             let mut shared: Vec<_> = shared.collect();
             shared.shrink_to_fit();
             entry.evaluator.assign(shared, at);
+            verdict::internal::set_unjudged_steps(&mut entry.evaluator, unjudged_steps, at);
             let after = entry.evaluator.panel().witnesses().to_vec();
             let agents = after.iter().map(|witness| &witness.agent[..]);
             entry.contract.assign(agents, at);

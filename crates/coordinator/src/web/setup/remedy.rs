@@ -49,7 +49,12 @@ pub(super) async fn page_on_errors(
 
     stored.spec.options.fail_on_error_result = true;
     let Stored { monitor, spec } = &stored;
+    let assignments = &visit.state().scheduling.assignments;
     match monitor::apply(&mut form, &monitor.id, spec, monitor.generation, false).await {
+        // The monitor's page names the agents that must be upgraded before the setting applies.
+        Ok(_) if assignments.outdated(&name).is_some() => {
+            done(&format!("/ui/monitors/{}", monitor.id), "saved")
+        }
         Ok(_) => done(&form.content.parent.0, "saved"),
         Err(failure) => form.show(Some(failure)).await,
     }

@@ -1,3 +1,5 @@
+mod stand_ins;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

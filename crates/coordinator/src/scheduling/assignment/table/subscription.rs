@@ -27,6 +27,8 @@ pub(crate) struct Scheduled {
     pub(crate) ordinal: Option<u32>,
     /// Whether the agent runs the unauthenticated check.
     pub(crate) checks_authentication: bool,
+    /// Whether the agent may probe without the settings that it lacks.
+    pub(crate) is_stand_in: bool,
 }
 
 #[derive(Debug)]
@@ -163,6 +165,7 @@ impl Subscription<'_> {
             definition: Arc::clone(&entry.definition),
             ordinal: watcher.ordinal.map(u32::from),
             checks_authentication: entry.auth_checker == Some(self.agent),
+            is_stand_in: entry.has_stand_ins,
         })
     }
 
