@@ -313,7 +313,6 @@ async fn drive_sequence(
         facts = driver.link.close().await;
         challenges = driver.challenges.take();
         secrets.extend(std::mem::take(&mut driver.cookie_secrets));
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
     }
     Box::new(Probed {
         plan,

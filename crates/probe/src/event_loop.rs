@@ -27,6 +27,8 @@ const MAX_CHALLENGES: usize = 4;
 const COMPRESSED_SLICE_BYTES: usize = 1 << 10;
 /// Maximum number of cookie values that are remembered for redaction.
 const MAX_COOKIE_SECRETS: usize = 64;
+/// Maximum total size of those secrets. The search for their encodings needs 200 times as much memory.
+const MAX_COOKIE_BYTES: usize = 64 << 10;
 
 /// The exchanges of one sequence.
 pub(crate) struct EventLoop {
@@ -128,9 +130,13 @@ impl EventLoop {
         // The body of the response to a `DELETE` is never reported.
         let cookies = request.headers.get(COOKIE);
         if let Some(cookies) = cookies.filter(|_| request.method != Method::DELETE) {
-            let room = MAX_COOKIE_SECRETS.saturating_sub(self.cookie_secrets.len());
-            self.cookie_secrets
-                .extend(redact::cookie_secrets(cookies).take(room));
+            for secret in redact::cookie_secrets(cookies) {
+                let bytes: usize = self.cookie_secrets.iter().map(String::len).sum();
+                if self.cookie_secrets.len() >= MAX_COOKIE_SECRETS || bytes >= MAX_COOKIE_BYTES {
+                    break;
+                }
+                self.cookie_secrets.insert(secret);
+            }
         }
         let (link, headers) = match &self.https_link {
             // This is another origin, and any of the user's headers could be a credential.

@@ -3,6 +3,8 @@
 mod encoded;
 mod sent;
 
+use std::collections::BTreeSet;
+
 use http::{HeaderMap, HeaderValue};
 use mcp::Listing;
 use serde_json::Value;
@@ -18,6 +20,8 @@ pub(crate) const MIN_SECRET_LEN: usize = 6;
 /// Minimum length of a value that is treated as secret only because it looks random. 16 hexadecimal
 /// digits hold 64 bits.
 const MIN_RANDOM_LEN: usize = 16;
+/// Beyond this many secrets, a header is redacted only as a whole. Each secret costs a search of every text.
+const MAX_HEADER_PARTS: usize = 256;
 
 /// Returns the strings to redact: the authorizer's secrets and the secret parts of the headers.
 ///
@@ -26,15 +30,20 @@ const MIN_RANDOM_LEN: usize = 16;
 /// environment or region name is an ordinary word that a server may use independently.
 pub(crate) fn secrets(job: &Job) -> Vec<String> {
     let authorizer = job.authorizer.iter();
-    let mut secrets: Vec<String> = authorizer.flat_map(|known| known.secrets()).collect();
+    let mut secrets: BTreeSet<String> = authorizer.flat_map(|known| known.secrets()).collect();
     for (name, value) in &job.headers {
-        if let Ok(value) = std::str::from_utf8(value.as_bytes()) {
-            secrets.extend(header_secrets(name.as_str(), value).map(str::to_owned));
+        let Ok(value) = std::str::from_utf8(value.as_bytes()) else {
+            continue;
+        };
+
+        let parts = BTreeSet::from_iter(header_secrets(name.as_str(), value));
+        if parts.len() <= 1 || secrets.len() + parts.len() <= MAX_HEADER_PARTS {
+            secrets.extend(parts.into_iter().map(str::to_owned));
+        } else {
+            secrets.insert(without_scheme(name.as_str(), value).to_owned());
         }
     }
-    // Redact whole values before their parts.
-    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-    secrets
+    Vec::from_iter(secrets)
 }
 
 /// Returns the secret parts of a `Cookie` header that returns the server's own cookies. A value is
@@ -138,13 +147,41 @@ fn truncated_secret_start(text: &str, secrets: &[String]) -> Option<usize> {
     Some(text.len() - length)
 }
 
-/// Redacts complete occurrences of the secrets.
+/// Redacts complete occurrences of the secrets. All of them are found before any is replaced, because
+/// a secret that matches the replacement would otherwise multiply the text.
 fn redact_complete(text: &mut String, secrets: &[String]) {
+    /// A byte's part in the occurrences. Of overlapping ones, only the first has a start.
+    #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    enum Mark {
+        Plain,
+        Start,
+        Rest,
+    }
+
+    let mut marks = Vec::new();
     for secret in secrets {
-        if text.contains(secret) {
-            *text = text.replace(secret, "[redacted]");
+        if secret.is_empty() || !text.contains(secret) {
+            continue;
+        }
+        marks.resize(text.len(), Mark::Plain);
+        for (start, _) in text.match_indices(secret) {
+            marks[start] = marks[start].max(Mark::Start);
+            marks[start + 1..start + secret.len()].fill(Mark::Rest);
         }
     }
+    if marks.is_empty() {
+        return;
+    }
+
+    let mut shown = String::with_capacity(text.len());
+    for (position, character) in text.char_indices() {
+        match marks[position] {
+            Mark::Plain => shown.push(character),
+            Mark::Start => shown.push_str("[redacted]"),
+            Mark::Rest => {}
+        }
+    }
+    *text = shown;
 }
 
 /// Redacts secrets from a tool listing, including its object keys.
@@ -286,6 +323,20 @@ mod tests {
             let mut shown = input.to_owned();
             text(&mut shown, &secrets);
             assert_eq!(shown, expected);
+        }
+    }
+
+    #[test]
+    fn each_occurrence_is_replaced_once() {
+        let secrets = ["redact", "ed]ed]", "redact", "abcdef", "defghi"].map(str::to_owned);
+        for (echo, expected) in [
+            ("redacted]", "[redacted]ed]"),
+            ("abcdefabcdef", "[redacted][redacted]"),
+            ("é abcdefghi é", "é [redacted] é"),
+        ] {
+            let mut text = echo.to_owned();
+            redact_complete(&mut text, &secrets);
+            assert_eq!(text, expected);
         }
     }
 }

@@ -23,7 +23,18 @@ pub(crate) struct Scrubber<'a> {
     /// The secrets in each encoding, in lower case.
     forms: BTreeSet<String>,
     /// The runs of each form.
-    runs: HashSet<Vec<u8>>,
+    runs: HashSet<Run>,
+    /// Whether every text is redacted as a whole.
+    hides_all: bool,
+}
+
+/// Up to [`RUN_LEN`] bytes and their number. A set of these needs no allocation for each one.
+type Run = ([u8; RUN_LEN], u8);
+
+fn run_of(bytes: &[u8]) -> Run {
+    let mut padded = [0; RUN_LEN];
+    padded[..bytes.len()].copy_from_slice(bytes);
+    (padded, u8::try_from(bytes.len()).unwrap_or(u8::MAX))
 }
 
 /// A byte of unescaped text, and where it is in the original.
@@ -41,7 +52,8 @@ impl<'a> Scrubber<'a> {
             secrets,
             values: &[],
             names: None,
-            runs: runs.map(<[u8]>::to_vec).collect(),
+            runs: runs.map(run_of).collect(),
+            hides_all: false,
             forms,
         }
     }
@@ -51,6 +63,7 @@ impl<'a> Scrubber<'a> {
         Self {
             values: &sent.values,
             names: Some(&sent.names),
+            hides_all: sent.is_too_large,
             ..self
         }
     }
@@ -64,6 +77,10 @@ impl<'a> Scrubber<'a> {
     }
 
     pub(crate) fn scrub(&self, text: &mut String) {
+        if self.hides_all && !text.is_empty() {
+            *text = self.label(None);
+            return;
+        }
         if self.runs.is_empty() && self.values.is_empty() {
             return;
         }
@@ -103,7 +120,7 @@ impl<'a> Scrubber<'a> {
             let is_run = |end: &usize| {
                 lower
                     .get(start..*end)
-                    .is_some_and(|it| self.runs.contains(it))
+                    .is_some_and(|it| self.runs.contains(&run_of(it)))
             };
             let end = (start + MIN_SECRET_LEN..=start + RUN_LEN).rfind(is_run);
             match (end, found.last_mut()) {
@@ -121,9 +138,8 @@ impl<'a> Scrubber<'a> {
             !is_word || self.forms.iter().any(|form| run.contains(form))
         });
         for value in self.values {
-            let windows = bytes.windows(value.len()).enumerate();
-            let whole = windows.filter(|(_, window)| *window == value.as_bytes());
-            found.extend(whole.map(|(at, _)| at..at + value.len()));
+            let starts = memchr::memmem::find_iter(bytes, value);
+            found.extend(starts.map(|start| start..start + value.len()));
         }
         found
     }

@@ -13,8 +13,15 @@ const MAX_KEYS: usize = 16;
 const MAX_KEY_BYTES: usize = 4 << 10;
 /// Maximum number of lines of one value that are also redacted alone.
 const MAX_LINES: usize = 32;
+/// Maximum number and total size of the values. Each costs a search of every text, and a server can
+/// supply them through captures.
+const MAX_VALUES: usize = 1024;
+const MAX_VALUES_BYTES: usize = 1 << 20;
+/// Maximum size of a name that labels a value.
+const MAX_NAME_BYTES: usize = 128;
 
 /// Header values and the strings in tool arguments.
+#[derive(Default)]
 pub(crate) struct Sent {
     /// Redacted only as a whole, because an error may use some of their words independently.
     pub(crate) values: Vec<String>,
@@ -22,17 +29,31 @@ pub(crate) struct Sent {
     pub(crate) names: BTreeMap<String, String>,
     /// The parts that look random, which are redacted like credentials.
     pub(crate) keys: Vec<String>,
+    /// Whether there are too many values to search for. No text may then be shown.
+    pub(crate) is_too_large: bool,
 }
 
 impl Sent {
     pub(crate) fn new(header_values: Vec<String>, arguments: &[Value]) -> Self {
         let mut values = BTreeSet::from_iter(header_values);
         let mut names = BTreeMap::new();
+        let mut bytes = 0;
         let mut rest = Vec::from_iter(arguments.iter().map(|it| (None::<&String>, it)));
         while let Some((name, value)) = rest.pop() {
             match value {
                 Value::Null | Value::Bool(_) | Value::Number(_) => {}
+                Value::String(text) if text.len() < MIN_SECRET_LEN => {}
                 Value::String(text) => {
+                    if !values.contains(text) {
+                        bytes += text.len();
+                    }
+                    if values.len() > MAX_VALUES || bytes > MAX_VALUES_BYTES {
+                        return Self {
+                            is_too_large: true,
+                            ..Self::default()
+                        };
+                    }
+
                     // A quote has single spaces, and may keep only one line.
                     let spaced = |it: &str| Vec::from_iter(it.split_whitespace()).join(" ");
                     values.extend(
@@ -41,6 +62,7 @@ impl Sent {
                             .map(spaced)
                             .chain([spaced(text), text.clone()]),
                     );
+                    let name = name.filter(|name| name.len() <= MAX_NAME_BYTES);
                     names.extend(name.cloned().map(|name| (text.clone(), name)));
                 }
                 Value::Array(items) => rest.extend(items.iter().map(|it| (name, it))),
@@ -60,6 +82,7 @@ impl Sent {
             keys: keys.map(str::to_owned).collect(),
             names,
             values: values.into_iter().collect(),
+            is_too_large: false,
         }
     }
 }
@@ -110,6 +133,25 @@ mod tests {
         ] {
             let mut text = echo.to_owned();
             scrubber.scrub(&mut text);
+            assert_eq!(text, expected);
+        }
+    }
+
+    #[test]
+    fn a_servers_captured_values_are_kept_within_limits() {
+        let captured = |count| {
+            let ids = Vec::from_iter((0..count).map(|id| format!("id{id:04}")));
+            Sent::new(Vec::new(), &[json!({ "k".repeat(1000): ids })])
+        };
+        for (count, expected) in [(100, "no [redacted] here"), (3500, "[redacted]")] {
+            let sent = captured(count);
+            let names: usize = sent.names.values().map(String::len).sum();
+            assert!(names < 10_000 && sent.values.len() < 2000, "{count}");
+
+            let mut text = "no id0099 here".to_owned();
+            Scrubber::new(&sent.keys)
+                .with_values(&sent)
+                .scrub(&mut text);
             assert_eq!(text, expected);
         }
     }
