@@ -1,6 +1,7 @@
 //! Decides which checks run a [`Trial`], and keeps its result for the others.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -16,11 +17,15 @@ const MAX_ENDPOINTS: usize = 16_384;
 /// The time without a trial after a 429 that states none.
 const DEFAULT_HOLD: Duration = Duration::from_mins(30);
 
-/// An endpoint, and the hash of the network settings with which it is reached.
-type Key = (Url, Role, u64);
+/// The hashes of an endpoint's URL and of the network settings with which it is reached. An issuer can
+/// advertise another long URL for every check.
+type Key = (u64, Role, u64);
 
 #[derive(Default)]
-pub(super) struct Trials(Mutex<BTreeMap<Key, Kept>>);
+pub(super) struct Trials {
+    kept: Mutex<BTreeMap<Key, Kept>>,
+    hasher: RandomState,
+}
 
 struct Kept {
     allowance: Allowance,
@@ -63,7 +68,7 @@ impl LoginCheck {
         get: &Sample,
     ) -> Evidence {
         let get_status = get.status();
-        if let Some(kept) = self.memory.trials.0.lock().get(&self.key(role, url)) {
+        if let Some(kept) = self.memory.trials.kept.lock().get(&self.key(role, url)) {
             let (allowance, has_changed) = (&kept.allowance, kept.get_status != get_status);
             let is_due = allowance.is_due(Unusual::LoginRequest, self.released_at, now())
                 || has_changed && !allowance.is_held(now())
@@ -91,7 +96,7 @@ impl LoginCheck {
         let Evidence::New { trial, get_status } = evidence else {
             return;
         };
-        let (mut trials, key) = (self.memory.trials.0.lock(), self.key(role, url));
+        let (mut trials, key) = (self.memory.trials.kept.lock(), self.key(role, url));
 
         let mut allowance = trials
             .remove(&key)
@@ -121,7 +126,7 @@ impl LoginCheck {
     }
 
     fn key(&self, role: Role, url: &Url) -> Key {
-        (url.clone(), role, self.settings)
+        (self.memory.trials.hasher.hash_one(url), role, self.settings)
     }
 }
 

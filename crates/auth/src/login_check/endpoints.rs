@@ -59,6 +59,18 @@ impl LoginMemory {
         }
     }
 
+    /// Records that an endpoint fails, if it has ever worked.
+    fn record_failure(&self, has_worked: &str, fact: String) {
+        if !self.has(has_worked) {
+            return;
+        }
+
+        let mut failing = self.failing.lock();
+        if failing.len() < super::MAX_FACTS {
+            failing.insert(fact);
+        }
+    }
+
     /// Records a response. Returns whether the endpoint has returned only 429 for [`MAX_LIMITED`].
     fn track_limit(&self, fact: &str, reason: Reason, now: Instant) -> bool {
         let mut limited = self.limited.lock();
@@ -133,10 +145,7 @@ impl LoginCheck {
             }
             match (sample.failure.affects_users(), is_needed) {
                 (true, true) => {
-                    self.memory
-                        .failing
-                        .lock()
-                        .extend(self.memory.has(&facts.anywhere).then_some(fact));
+                    self.memory.record_failure(&facts.anywhere, fact);
                     return Err(sample.failure);
                 }
                 (true, false) => seen.warning = Some(sample.failure.detail),

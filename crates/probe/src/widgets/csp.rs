@@ -52,12 +52,14 @@ fn matches_source(source: &str, url: &Url, is_redirect: bool) -> bool {
     let actual = url.host_str().unwrap_or_default();
     let matches_host =
         host == "*" || host == actual || (host.starts_with("*.") && actual.ends_with(&host[1..]));
-    let matches_path = if path.is_empty() || path.ends_with('/') {
-        decoded(url.path()).starts_with(&decoded(path))
-    } else {
-        decoded(url.path()) == decoded(path)
+    let matches_path = || {
+        if path.is_empty() || path.ends_with('/') {
+            decoded(url.path()).starts_with(&decoded(path))
+        } else {
+            decoded(url.path()) == decoded(path)
+        }
     };
-    matches_scheme(scheme) && matches_host && matches_port && (is_redirect || matches_path)
+    matches_scheme(scheme) && matches_host && matches_port && (is_redirect || matches_path())
 }
 
 fn decoded(path: &str) -> Vec<u8> {
