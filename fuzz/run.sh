@@ -14,7 +14,7 @@ set -eu
 cd "$(dirname "$0")"
 
 kept=${FUZZ_DIR:-$HOME/.cache/parallax/fuzz}
-targets=${FUZZ_TARGETS:-events json reply challenge discovery sequence monitors addresses settings spool schedule frame body}
+targets=${FUZZ_TARGETS:-events json reply challenge discovery sequence monitors addresses settings spool schedule frame body quota assertions}
 export CARGO_TARGET_DIR="$kept/target"
 triple=$(rustc --print host-tuple)
 # Disable backtraces for errors, and put temporary files in memory. This made one target eight
@@ -22,8 +22,11 @@ triple=$(rustc --print host-tuple)
 export RUST_LIB_BACKTRACE=0
 if [ -w /dev/shm ]; then export TMPDIR=/dev/shm; fi
 
-bins=()
-for target in $targets; do bins+=(--bin "$target"); done
+bins=(--no-default-features)
+for target in $targets; do
+  bins+=(--bin "$target")
+  if grep -A2 "^name = \"$target\"" Cargo.toml | grep -q programs; then bins+=(--features programs); fi
+done
 "${CARGO:-cargo}" build --locked --release "${bins[@]}"
 
 failed=
@@ -40,11 +43,17 @@ for target in $targets; do
   if [ -f "$packed" ] && [ -z "$(ls -A "$corpus")" ]; then
     tar -C "$corpus" -xJf "$packed"
   fi
+  # Long inputs and a short time limit for each reveal work that grows faster than the input.
+  case $target in
+    quota) limits=(-max_len=65536 -len_control=0 -timeout=1) ;;
+    assertions) limits=(-max_len=65536 -len_control=0 -timeout=5) ;;
+    *) limits=(-max_len=4096 -timeout=10) ;;
+  esac
   words=
   if [ -f "dictionaries/$target" ]; then words=-dict=dictionaries/$target; fi
   said=
   { time "$CARGO_TARGET_DIR/$triple/release/$target" \
-    -max_total_time="${FUZZ_SECONDS:-60}" -timeout=10 -rss_limit_mb=1024 -max_len=4096 \
+    -max_total_time="${FUZZ_SECONDS:-60}" "${limits[@]}" -rss_limit_mb=1024 \
     -print_final_stats=1 -artifact_prefix="$findings/" ${words:+"$words"} "$corpus" "seeds/$target" >"$log" 2>&1; } 2>"$spent.now" || {
     said=", FAILED: see $log"
     failed="$failed $target"
@@ -53,7 +62,7 @@ for target in $targets; do
   echo "$seconds" >"$spent"
   if [ -n "${FUZZ_KEEP:-}" ]; then
     least=$(mktemp -d)
-    "$CARGO_TARGET_DIR/$triple/release/$target" -merge=1 -max_len=4096 "$least" "$corpus" >/dev/null 2>&1
+    "$CARGO_TARGET_DIR/$triple/release/$target" -merge=1 "${limits[@]}" "$least" "$corpus" >/dev/null 2>&1
     tar --sort=name --owner=0 --group=0 --mtime=@0 -C "$least" -cJf "$packed" .
     rm -r "$least"
     echo "$seconds" >"$packed_seconds"

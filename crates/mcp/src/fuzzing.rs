@@ -4,14 +4,18 @@
 //! call them with random input, and the targets in `fuzz/` with coverage-guided input. The module
 //! is built only for tests and with the `fuzzing` feature.
 
+mod assertions;
 mod run;
 mod server;
 mod tape;
+
+use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use model::Step;
 use serde_json::Value;
 
+pub use assertions::assertions;
 pub use run::sequence;
 use tape::Tape;
 
@@ -19,6 +23,7 @@ use crate::exchange::Head;
 use crate::findings::Findings;
 use crate::jsonrpc;
 use crate::limits::{MAX_BODY_BYTES, MAX_ERROR_BODY_BYTES};
+use crate::quota::QuotaLog;
 use crate::reply::{Expect, Fault, Reader};
 use crate::sse::{Event, Parser, StreamError};
 use model::json::{self, Refused};
@@ -202,6 +207,34 @@ fn assert_safe_to_display(text: &str) {
     assert!(!text.contains(bad), "{text:?}");
 }
 
+/// Checks that any header lines give the same quota each time, and a delay that ends by its reset.
+pub fn quota(bytes: &[u8]) {
+    let mut head = Head {
+        status: StatusCode::OK,
+        headers: HeaderMap::new(),
+    };
+    for line in bytes.split(|byte| *byte == b'\n') {
+        let mut halves = line.splitn(2, |byte| *byte == b':');
+        let name = halves.next().map(HeaderName::from_bytes);
+        let value = halves.next().map(HeaderValue::from_bytes);
+        if let (Some(Ok(name)), Some(Ok(value))) = (name, value) {
+            head.headers.append(name, value);
+        }
+    }
+
+    let mut log = QuotaLog::default();
+    let wall = Some(Duration::from_secs(1_800_000_000));
+    log.record(&head, wall);
+    log.record(&head, wall);
+    assert_eq!(log.being_used_up(), None, "the quota did not change");
+
+    if let Some(quota) = log.latest {
+        let reset = Duration::from_secs(quota.reset_seconds.into());
+        assert_eq!(quota.delay().is_some(), quota.is_scarce());
+        assert!(quota.delay().unwrap_or_default() <= reset, "{quota}");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::collection::vec;
@@ -231,7 +264,9 @@ mod tests {
 
     #[test]
     fn seeds_satisfy_properties() {
-        let targets: [(&str, Property); 5] = [
+        let targets: [(&str, Property); 7] = [
+            ("quota", super::quota),
+            ("assertions", super::assertions),
             ("events", super::events),
             ("json", super::json),
             ("reply", super::reply),
