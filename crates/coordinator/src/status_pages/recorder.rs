@@ -20,6 +20,8 @@ use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
 use crate::control::transitions;
 use crate::resources::Resources;
+use crate::status::access_histories::AccessHistories;
+use crate::status::summaries::Summaries;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The gaps are stored every this many ticks, so a killed coordinator's gap starts up to 5 s early.
@@ -126,9 +128,13 @@ impl Recorder {
         }
     }
 
-    /// Returns the log of a monitor that is, or was, on a page.
+    /// Returns the log of a monitor that is, or was, on a page, unless it is still to be filled.
     pub(super) async fn log(&self, monitor: &str) -> Option<Log> {
-        self.state.lock().await.logs.get(monitor).cloned()
+        let state = self.state.lock().await;
+        if !state.cursors.contains_key(monitor) && !state.read_at.contains_key(monitor) {
+            return None;
+        }
+        state.logs.get(monitor).cloned()
     }
 
     /// Calls `read` with the present view of a page.
@@ -156,7 +162,9 @@ impl Recorder {
         *updated_at = Some(Instant::now());
         let (gaps, now) = self.gaps.tick(&sources.status);
         state.apply_steps(&gaps.steps, now);
-        let behind = state.apply_verdicts(sources);
+        let head = *sources.store.feed_head().borrow();
+        let summaries = sources.status.summaries();
+        let behind = state.apply_verdicts(head, summaries, &sources.access);
         drop(state);
         for (name, read_at) in behind {
             let cursor = self.state.lock().await.cursors.get(&name).copied();
@@ -164,7 +172,7 @@ impl Recorder {
             let mut state = self.state.lock().await;
             let (gaps, now) = self.gaps.tick(&sources.status);
             state.apply_transitions(&name, new, is_continued, &gaps.steps, now);
-            state.apply_verdict(sources, &name);
+            state.apply_verdict(summaries, &sources.access, &name);
             state.read_at.insert(name, read_at);
             drop(state);
             tokio::task::yield_now().await;
@@ -237,26 +245,34 @@ impl State {
 
     /// Applies every monitor's verdict. Returns the monitors that may have unread transitions, each
     /// with its next value of `read_at`.
-    fn apply_verdicts(&mut self, sources: &Sources) -> Vec<(String, (FeedPosition, Ms))> {
-        let head = *sources.store.feed_head().borrow();
+    fn apply_verdicts(
+        &mut self,
+        head: FeedPosition,
+        summaries: &Summaries,
+        access: &AccessHistories,
+    ) -> Vec<(String, (FeedPosition, Ms))> {
         let names: Vec<String> = self.logs.keys().cloned().collect();
         let behind = names.into_iter().filter_map(|name| {
-            let read_at = (head, self.apply_verdict(sources, &name)?);
+            let read_at = (head, self.apply_verdict(summaries, access, &name)?);
             (self.read_at.get(&name) != Some(&read_at)).then_some((name, read_at))
         });
         behind.collect()
     }
 
     /// Applies a monitor's verdict or absence. Returns the verdict's start if the log may be behind.
-    fn apply_verdict(&mut self, sources: &Sources, name: &str) -> Option<Ms> {
+    fn apply_verdict(
+        &mut self,
+        summaries: &Summaries,
+        access: &AccessHistories,
+        name: &str,
+    ) -> Option<Ms> {
         let log = self.logs.get_mut(name)?;
-        let row = sources.status.summaries().get(name);
+        let row = summaries.get(name);
         let current = row.as_ref().filter(|row| !row.is_stale);
         let current = current.map(|row| (row.summary.verdict, row.summary.since));
-        let is_changed = match row {
+        let is_changed = match &row {
             Some(_) => {
-                let has_news = sources
-                    .access
+                let has_news = access
                     .read()
                     .get(name)
                     .is_some_and(|it| log.handle_access(it));
@@ -267,7 +283,12 @@ impl State {
         if is_changed {
             self.unstored_logs.insert(name.to_owned());
         }
-        let (verdict, since) = current?;
+
+        let Some((verdict, since)) = current else {
+            // The stored transitions are valid without a present verdict. A new log needs them.
+            let is_unread = !self.read_at.contains_key(name);
+            return is_unread.then_some(row?.summary.since);
+        };
         log.may_be_behind(verdict, since).then_some(since)
     }
 
@@ -329,5 +350,32 @@ async fn read_after(
             return Ok((stored, known.is_some() || cursor.is_none()));
         }
         limit = (limit * READ_GROWTH).min(MAX_TRANSITIONS);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Monitor, MonitorSpec};
+
+    use super::*;
+
+    /// A verdict is stale after a start, and while its shard has no owner.
+    #[test]
+    fn a_new_log_is_read_once_although_its_verdict_is_stale() {
+        let monitor = Monitor {
+            id: "docs".parse().unwrap(),
+            generation: 1,
+            spec: MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap()),
+        };
+        let (summaries, access) = (Summaries::default(), AccessHistories::default());
+        summaries.declare(&monitor, 1);
+        let mut state = State::default();
+        state.logs.insert("docs".to_owned(), Log::default());
+
+        let behind = state.apply_verdicts(5, &summaries, &access);
+        assert_eq!(behind.len(), 1);
+
+        state.read_at.extend(behind);
+        assert_eq!(state.apply_verdicts(6, &summaries, &access), []);
     }
 }
