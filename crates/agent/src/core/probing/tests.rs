@@ -171,6 +171,14 @@ async fn probe_is_inconclusive_when_the_response_budget_is_exhausted() {
         let mut core = core_with_limit(1);
         core.dialer = core.dialer.clone().within(dial::ByteBudget::new(bytes));
         schedule(&mut core, &url, &["docs"]);
+        // Only bytes may decide the outcome. A starved prober would otherwise use up the timeout of
+        // a second handshake while it reads the first response, and rightly blame itself.
+        core.schedule.items.change("docs", |item: &mut Item| {
+            let plan = &mut Arc::make_mut(&mut item.spec).template.plan;
+            plan.era = model::EraPolicy::Legacy;
+            plan.step_timeout = Duration::from_secs(300);
+            plan.total_timeout = plan.step_timeout;
+        });
         core.start("docs", 1);
         finish(&mut core).await;
         let records = spooled(&core);
