@@ -17,13 +17,17 @@ pub(super) fn holds(
         _ => Ok(left.is_none() && right.is_none()),
     };
 
+    // The RFC lets two absent values satisfy `<=` and `>=`. Up to release 0.8.0 they do not, and a
+    // stored filter such as `@.used >= @.limit` must not begin to select rows that lack both.
+    let is_present = left.is_some();
+
     Ok(match operator {
         Operator::Equal => is_equal()?,
         Operator::NotEqual => !is_equal()?,
         Operator::Less => less(left, right, meter)?,
-        Operator::LessOrEqual => less(left, right, meter)? || is_equal()?,
+        Operator::LessOrEqual => less(left, right, meter)? || (is_present && is_equal()?),
         Operator::Greater => less(right, left, meter)?,
-        Operator::GreaterOrEqual => less(right, left, meter)? || is_equal()?,
+        Operator::GreaterOrEqual => less(right, left, meter)? || (is_present && is_equal()?),
     })
 }
 

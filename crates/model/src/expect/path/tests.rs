@@ -28,17 +28,18 @@ fn paths_match_the_rfc_example() {
     }
 }
 
-/// Uses table 11 of RFC 9535.
+/// Uses table 11 of RFC 9535, except that absent values have no order, as in earlier releases.
 #[test]
 fn comparisons_match_the_rfc() {
     let document = json!({ "obj": { "x": "y" }, "arr": [2, 3] });
     let holds = |comparison: &str| find(&format!("$[?{comparison}]"), &document) != json!([]);
-    let true_ones = "$.absent1 == $.absent2; $.absent1 <= $.absent2; $.absent != 'g'; 1 <= 2; \
+    let true_ones = "$.absent1 == $.absent2; $.absent != 'g'; 1 <= 2; \
         'a' <= 'b'; $.obj != $.arr; $.obj == $.obj; $.arr == $.arr; $.obj != 17; $.obj <= $.obj; \
         $.arr <= $.arr; true <= true";
     let false_ones = "$.absent == 'g'; $.absent1 != $.absent2; 1 > 2; 13 == '13'; 'a' > 'b'; \
         $.obj == $.arr; $.obj != $.obj; $.arr != $.arr; $.obj == 17; $.obj <= $.arr; $.obj < $.arr; \
-        1 <= $.arr; 1 >= $.arr; 1 > $.arr; 1 < $.arr; true > true";
+        1 <= $.arr; 1 >= $.arr; 1 > $.arr; 1 < $.arr; true > true; $.absent1 <= $.absent2; \
+        $.absent1 >= $.absent2";
 
     for comparison in true_ones.split("; ") {
         assert!(holds(comparison), "{comparison}");
@@ -82,12 +83,12 @@ fn the_deepest_paths_fit_the_stack() {
     );
 }
 
-/// Generates paths. The reference departs from the RFC for `>`, `>=` and `<=` between values without an
+/// Generates paths. The reference departs from the RFC for `>` and `>=` between values without an
 /// order, and for negative indexes in comparisons, so those are left out.
 fn paths() -> impl Strategy<Value = String> {
     let bound = "(|-?[1-4]|0) ?";
     let operand = r#"(@|@\.[ab]|\$\.a|@\[[01]\]|1|1\.0|-0|2e0|'a'|"\\u0062"|true|null|length\( ?@(\.a)?\)|(count|value)\(@\.\.?[a*] ?\))"#;
-    let term = format!(r"(!? ?@\.[ab*]|{operand} ?(==|!=|<) ?{operand}|{operand} > 1)");
+    let term = format!(r"(!? ?@\.[ab*]|{operand} ?(==|!=|<|<=) ?{operand}|{operand} >=? 1)");
     let filter = format!(r"\? ?!?\({term}( ?(&&|\|\|) ?{term}){{0,2}}\)");
     let selector = format!(r"('a'|\*|-?[12]|0|{bound}: ?{bound}(: ?{bound})?|{filter})");
     let path = format!(r"\$( ?\.[ab*]|\.\.[a*]|(\.\.)?\[ ?{selector}( ?, ?{selector})?\]){{0,3}}");
