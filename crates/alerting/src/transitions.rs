@@ -4,11 +4,12 @@ mod evidence;
 
 use api_types::incidents::{IncidentKind, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Cause, Closure, Credential, Impact, LATE_DEPLOY, first_failure,
-    is_refusal, needs_history, shows_success,
+    Access, Answer, Assessment, Cause, Closure, Credential, Impact, LATE_DEPLOY, Part,
+    first_failure, is_refusal, needs_history, shows_success,
 };
 use incident::internal::{Update, edit_sentence, member_facts, observations};
 use incident::{Ms, Signal};
+use model::verdict::Verdict;
 use verdict::Transition;
 use verdict::internal::{is_past_outage, is_path_finding, late_successes};
 
@@ -284,6 +285,11 @@ impl Tracker {
 
         let issuer_error = renewal_error(&access.credential);
         let mut member = member_facts(&change, &assessment, issuer_error);
+        if transition.verdict == Verdict::Outage
+            && let Some(advice) = facts.upgrade_advice(name)
+        {
+            member.remark = with_upgrade(&member.remark, &advice, &assessment);
+        }
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
         if let Credential::LoginEnded { url, .. } = &access.credential {
             member.login_url.clone_from(url);
@@ -338,6 +344,17 @@ fn renewal_error(credential: &Credential) -> Option<&str> {
     } else {
         None
     }
+}
+
+/// Adds what stand-ins mean for an outage. `advice` names the agents to upgrade.
+fn with_upgrade(remark: &str, advice: &str, assessment: &Assessment) -> String {
+    let consequence = if matches!(assessment.part, Part::Tool(_)) {
+        "This alert stays open, even if the tool works again,"
+    } else {
+        "Some settings are not checked"
+    };
+    let separator = if remark.is_empty() { "" } else { ". " };
+    format!("{remark}{separator}{consequence} until you {advice}")
 }
 
 /// Adds a cause to an explanation. A slow tool precedes the other figures, because messages truncate them.

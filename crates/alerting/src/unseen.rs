@@ -71,7 +71,10 @@ impl Obstacle {
             ),
             Self::UnusableResults => ("no_usable_evidence", "no usable evidence", None),
         };
-        let upgrade = upgrade_advice.map(|advice| format!("To fix this, {advice}"));
+        let upgrade = match upgrade_advice {
+            Some(advice) if self != Self::UnusableResults => Some(format!("To fix this, {advice}")),
+            Some(_) | None => None,
+        };
         let fix = upgrade.as_deref().or(fix);
         let fix = gap.is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
         let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();

@@ -61,6 +61,19 @@ fn pages(world: &World) -> usize {
 }
 
 #[test]
+fn a_page_from_stand_ins_names_the_agents_to_upgrade() {
+    let mut world = World::new(TWO, 1, 0, |_, _, second| {
+        Network::with(&[(A, during(second, 300, TcpRefused))])
+    });
+    world.fleet.upgrade_advice = Some("upgrade the agent eu-a".to_owned());
+
+    let World { messages, log, .. } = world.run_until(200);
+    let (headline, text) = &messages[0];
+    assert!(headline.starts_with("CRITICAL"), "{log}");
+    assert!(text.contains("until you upgrade the agent eu-a"), "{text}");
+}
+
+#[test]
 fn a_cdn_location_has_one_warning_for_all_its_domains() {
     let shared = &["eu-a", "eu-e", "us-b", "ap-c"][..];
     for (agents, place) in [

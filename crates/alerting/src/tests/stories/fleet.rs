@@ -34,6 +34,7 @@ pub(super) struct Fleet {
     /// The hosting provider of all monitors, if they share one.
     pub(super) hosting: Option<&'static str>,
     pub(super) deploy: Option<IncidentDeploy>,
+    pub(super) upgrade_advice: Option<String>,
     pub(super) now: Ms,
 }
 
@@ -52,6 +53,7 @@ impl Fleet {
             tool_list: None,
             hosting: None,
             deploy: None,
+            upgrade_advice: None,
             now: START,
         };
         let panel = Vec::from_iter(agents.iter().map(|agent| {
@@ -85,6 +87,9 @@ impl Fleet {
 impl Facts<()> for Fleet {
     fn now(&self) -> Ms {
         self.now
+    }
+    fn upgrade_advice(&self, _: &str) -> Option<String> {
+        self.upgrade_advice.clone()
     }
     fn state(&self, name: &str) -> Option<MonitorState> {
         Some(MonitorState {
