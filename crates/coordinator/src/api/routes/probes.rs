@@ -89,7 +89,7 @@ fn monitor_trial() -> Operation {
     )
     .request_body::<model::MonitorSpec>()
     .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
-.waits()
+    .waits()
     .response::<MonitorTrial>(OK)
     .errors(&[StatusCode::CONFLICT, INVALID])
 }
