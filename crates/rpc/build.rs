@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 30] = [
+const ADDED: [(&str, &str); 31] = [
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
@@ -30,6 +30,7 @@ const ADDED: [(&str, &str); 30] = [
     ("ProbeOutcome", "result_check"),
     ("ProbeOutcome", "states_quota"),
     ("ProbeOutcome", "timing"),
+    ("ProbeOutcome", "unchecked_tools"),
     ("ProbeOutcome", "widgets"),
     ("ProbeSpec", "options_json"),
     ("ProbeSpec", "required_clients"),

@@ -27,6 +27,9 @@ async fn respond(Json(message): Json<Value>) -> Response {
             "serverInfo": { "name": "costly", "version": "1" } }),
         "notifications/initialized" => return StatusCode::ACCEPTED.into_response(),
         "tools/list" => json!({ "tools": [tool("lists"), tool("rows")] }),
+        "tools/call" if message["params"]["name"] == "write" => {
+            json!({ "content": [], "isError": true })
+        }
         "tools/call" => tool_result(message["params"]["name"].as_str().unwrap()),
         _ => json!({}),
     };
@@ -39,12 +42,44 @@ async fn respond(Json(message): Json<Value>) -> Response {
     (headers, Json(reply)).into_response()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn costly_servers_and_paths_do_not_keep_an_outage_from_paging() {
+async fn serve() -> String {
     let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/mcp", socket.local_addr().unwrap());
     let router = axum::Router::new().route("/mcp", axum::routing::post(respond));
     tokio::spawn(axum::serve(socket, router).into_future());
+    url
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unchecked_assertion_promotes_no_gate_and_allows_no_guarded_call() {
+    let url = serve().await;
+    let rig = Rig::start(&[]).await;
+    let _agent = rig.agent("eu-1", "eu/a", &ALLOW).await;
+    let guard = json!({ "assert": [{ "json_path": "$[0].a", "equals": 1 }] });
+    // The second call would fail the probe.
+    let calls =
+        json!([{ "name": "rows", "expect": guard }, { "name": "write", "idempotent": false }]);
+    rig.put(json!({ "url": url, "era": "legacy", "interval": "10s", "calls": calls }))
+        .await;
+    rig.until_status(|status| status["verdict"] == "degraded")
+        .await;
+
+    let gate = json!({ "monitor": "docs", "warmup": "1s", "for": "10s", "timeout": "20s" });
+    let created = rig.call("POST", "gates", &gate).await;
+    assert!(created.status < 300, "{}", created.body);
+    let gate = rig
+        .until("gates/1", 90, |gate| gate["decision"] != "pending")
+        .await;
+    assert_eq!(gate["decision"], "inconclusive", "{gate:#}");
+    assert!(
+        gate["why"].to_string().contains("exceeded a limit"),
+        "{gate:#}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn costly_servers_and_paths_do_not_keep_an_outage_from_paging() {
+    let url = serve().await;
     let mut rig = Rig::start(&[]).await;
     let agent = rig.agent("eu-1", "eu/a", &ALLOW).await;
 

@@ -77,6 +77,7 @@ pub(crate) fn outcome(
             reset_seconds: it.reset_seconds,
         }),
         failing_check: failing_check(report),
+        unchecked_tools: readings.unchecked_tools.clone(),
         has_token_worked: failed.is_some() && item.spec.has_token_worked(),
         trace_id: trace.map_or_else(Vec::new, |trace| trace.bytes().to_vec()),
         ..Default::default()

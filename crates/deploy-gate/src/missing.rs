@@ -35,7 +35,7 @@ impl Gate {
             .map_or_else(|| self.shortfalls(), |it| vec![it]);
         if self.is_blind() || !missing.is_empty() && self.uncounted > self.failed().probes {
             missing.push(format!(
-                "{} probes were not counted, because the target refused them or their agents had no vote.",
+                "{} probes were not counted, because the target refused them, they exceeded a limit or their agents had no vote.",
                 self.uncounted
             ));
         }

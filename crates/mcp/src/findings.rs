@@ -2,7 +2,7 @@
 
 mod merge;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::report::{CheckReport, ServerInfo, StepReport};
@@ -56,6 +56,8 @@ pub struct Findings {
     /// The responses to the failed steps, by their index in `steps`.
     pub(crate) responses: BTreeMap<usize, RawResponse>,
     pub(crate) call_results: Vec<CallResult>,
+    /// The tools whose results a limit of the prober kept from being checked.
+    pub(crate) unchecked_tools: BTreeSet<String>,
     pub(crate) untimed: Duration,
     checks: BTreeMap<CheckId, CheckState>,
 }
@@ -175,6 +177,13 @@ pub fn exempt_legacy_clients(check: &mut CheckReport) {
 #[must_use]
 pub const fn untimed(findings: &Findings) -> Duration {
     findings.untimed
+}
+
+/// Returns the tools whose results a limit of the prober kept from being checked.
+#[must_use]
+pub fn unchecked_tools(findings: &Findings) -> Vec<String> {
+    let names = findings.unchecked_tools.iter();
+    names.map(|name| model::text::line(name, 128)).collect()
 }
 
 impl Findings {

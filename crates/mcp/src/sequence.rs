@@ -38,7 +38,7 @@ mod timeout;
 pub(crate) mod widgets;
 mod workarounds;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
@@ -92,8 +92,7 @@ pub struct Sequence {
     input_rounds: u32,
     /// Values captured from tool results for use in later calls.
     captured: BTreeMap<String, Value>,
-    /// The names whose latest values a limit kept the probe from capturing.
-    uncaptured: BTreeSet<String>,
+    skips: captures::Skips,
     path_budget: model::internal::PathBudget,
     /// Pending requests of the `origin` or `strict` step.
     trials: VecDeque<strict::Trial>,

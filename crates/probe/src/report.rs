@@ -55,6 +55,8 @@ pub struct Readings {
     pub untimed: Duration,
     /// What the tools returned.
     pub results: CallResults,
+    /// The tools whose results a limit of the prober kept from being checked.
+    pub unchecked_tools: Vec<String>,
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -149,6 +151,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
         untimed: mcp::internal::untimed(&findings),
+        unchecked_tools: mcp::internal::unchecked_tools(&findings),
         results: CallResults::new(
             mcp::internal::take_call_results(&mut findings),
             &plan.url,

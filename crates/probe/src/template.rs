@@ -78,7 +78,7 @@ impl Template {
                 login: definition.options.login_check.then(|| login_check(spec)),
                 // The exporter has no memory, so every scrape would open further sessions.
                 clients: ClientCheck::of(definition).filter(|_| usage != Usage::Exporter),
-                options: PlanOptions::of(&definition.options),
+                options: PlanOptions::of(definition),
                 checks_other_era: false,
             },
             address_check_settings: address_check_settings(definition),

@@ -25,7 +25,7 @@ pub mod internal {
     pub use crate::response::{
         attach_response, failure_key, finding_of, response_of, without_response,
     };
-    pub use crate::result_check::{error_results, omit_quotes, result_check};
+    pub use crate::result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
     pub use crate::window_parts::{MAX_WINDOW_PARTS, combine_windows};
 
     /// [`crate::convert`], for the messages in [`v1`].

@@ -6,6 +6,11 @@ use model::text;
 use crate::internal::v1;
 use crate::limits::{MAX_NAME_BYTES, MAX_TEXT_BYTES};
 
+/// What a success counts as for a decision that depends on a result that was not checked.
+pub const NOT_CHECKED: model::Outcome = model::Outcome::Inconclusive {
+    reason: model::Reason::BudgetExceeded,
+};
+
 /// Encodes the errors that a probe found.
 #[must_use]
 pub fn result_check(errors: &[ErrorResult]) -> v1::ResultCheck {

@@ -1,5 +1,6 @@
 //! The current verdict of a monitor.
 
+use model::Reason;
 use model::verdict::{Flag, Verdict};
 
 use crate::labels::{Cause, RuleId, Scope};
@@ -98,33 +99,52 @@ pub(crate) struct Unrecovered {
     pub(crate) level: usize,
     /// When the outage was declared.
     pub(crate) since: Ms,
-    /// The steps that failed.
+    /// The steps that have failed since the last success.
     pub(crate) steps: Steps,
+    /// The level of the last tool whose results have failed their expectations since then.
+    pub(crate) wrong_result: Option<usize>,
 }
 
 impl Unrecovered {
     /// Returns the state once `current` is the current verdict.
     pub(crate) fn after(before: Option<Self>, current: &CurrentVerdict) -> Option<Self> {
         if current.verdict == Verdict::Outage {
-            return Some(Self {
-                level: current.evidence.level,
-                since: current.since,
-                steps: Steps::failing(&current.evidence),
-            });
+            return Some(Self::extend(before, &current.evidence, current.since));
         }
         before.filter(|_| !implies_success(current.verdict))
     }
 
     /// Returns the state after the stored transitions, which are newest first.
     pub(crate) fn restore(past: &[Transition], now: Ms) -> Option<Self> {
-        let mut recent = past.iter().take_while(|it| !implies_success(it.verdict));
-        let outage = recent.find(|it| it.verdict == Verdict::Outage)?;
-        Some(Self {
-            level: outage.evidence.level,
-            since: outage.since.min(now),
-            steps: Steps::failing(&outage.evidence),
+        let last_success = past.iter().position(|it| implies_success(it.verdict));
+        let recent = past[..last_success.unwrap_or(past.len())].iter().rev();
+        let outages = recent.filter(|transition| transition.verdict == Verdict::Outage);
+        outages.fold(None, |before, outage| {
+            Some(Self::extend(
+                before,
+                &outage.evidence,
+                outage.since.min(now),
+            ))
         })
     }
+
+    /// A wider outage does not end a narrower one, so the earlier faults are kept.
+    fn extend(before: Option<Self>, evidence: &Evidence, since: Ms) -> Self {
+        let earlier_steps = before.map(|outage| outage.steps).unwrap_or_default();
+        Self {
+            level: evidence.level,
+            since,
+            steps: Steps::failing(evidence).union(earlier_steps),
+            wrong_result: wrong_result(evidence).or_else(|| before?.wrong_result),
+        }
+    }
+}
+
+/// Returns the level of a fault if it is a tool whose results fail their expectations.
+pub(crate) fn wrong_result(evidence: &Evidence) -> Option<usize> {
+    let mut reasons = evidence.failing.iter().map(|said| said.reason);
+    let is_wrong = reasons.any(|reason| reason == Some(Reason::ToolOutputInvalid));
+    (is_wrong && evidence.level > 0).then_some(evidence.level)
 }
 
 /// Returns whether a verdict tells its reader that the target serves at least some clients.

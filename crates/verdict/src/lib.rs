@@ -54,7 +54,9 @@ pub mod internal {
         AddressReport, addresses, addresses_with_unreached, probed_paths, require_public_ipv4,
     };
     pub use crate::evaluator::baselines::Baselines;
-    pub use crate::evaluator::changes::{handle_probe_edit, ignore_slowness, set_unjudged_steps};
+    pub use crate::evaluator::changes::{
+        handle_probe_edit, ignore_slowness, set_unjudged_steps, tool_with_wrong_results,
+    };
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::findings::{
         finding_list, network_findings, rollout, slow_probes, stop_address_checks,

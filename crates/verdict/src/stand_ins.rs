@@ -23,6 +23,10 @@ impl Steps {
         Self::of(evidence.failing.iter().filter_map(|said| said.step))
     }
 
+    pub(crate) const fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
     pub(crate) const fn overlaps(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }

@@ -55,7 +55,8 @@ impl Deploys {
                     budgets.record_quota(monitor, &probe.from.agent, probe.at_ms, quota);
                 }
                 let (agent, took) = (&probe.from.agent, Duration::from_micros(probe.total_us));
-                watch.handle_probe(agent, probe.seq, probe.at_ms, &probe.outcome, took, now_ms);
+                let outcome = probe.checked_outcome();
+                watch.handle_probe(agent, probe.seq, probe.at_ms, &outcome, took, now_ms);
                 if let Some((began, report)) = probe.widgets() {
                     watch.handle_widgets(agent, began, &report.requiring(&clients));
                 } else if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. }) {

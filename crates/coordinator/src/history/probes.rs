@@ -43,10 +43,20 @@ pub(crate) struct StoredProbe<'a> {
     pub(crate) phases_us: ByPhase<u64>,
     pub(crate) timing: Option<&'a v1::ProbeTiming>,
     pub(crate) quota: Option<v1::StatedQuota>,
+    /// Whether a limit kept a tool's result from being checked.
+    has_unchecked_tool: bool,
     widgets: Option<&'a v1::WidgetCheck>,
 }
 
 impl StoredProbe<'_> {
+    /// Returns the outcome for a reader that accepts only a success whose expectations were checked.
+    pub(crate) fn checked_outcome(&self) -> Outcome {
+        if self.has_unchecked_tool && self.outcome.reason().is_none() {
+            return rpc::internal::NOT_CHECKED;
+        }
+        self.outcome.clone()
+    }
+
     /// Returns when the agent's latest check of the widgets began, and its report.
     pub(crate) fn widgets(&self) -> Option<(u64, WidgetReport)> {
         let check = self.widgets?;
@@ -228,6 +238,7 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
                 phases_us: phase_times(probe),
                 timing: probe.timing.as_ref(),
                 quota: probe.quota,
+                has_unchecked_tool: !probe.unchecked_tools.is_empty(),
                 widgets: probe.widgets.as_ref(),
             }));
         } else if let Some(Kind::Attestation(test)) = &record.kind

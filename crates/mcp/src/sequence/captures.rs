@@ -1,10 +1,43 @@
-//! Captures values from tool results for the arguments of later calls.
+//! Captures values from tool results, and skips the later calls that a limit leaves without a value or
+//! a guard.
+
+use std::collections::BTreeSet;
 
 use model::internal::capture;
 use model::{CheckId, Step, flow};
 use serde_json::Value;
 
 use super::Sequence;
+use super::options::PlanOptions;
+use crate::plan::ToolCall;
+
+/// Decides which calls cannot be made after a path has exceeded a limit.
+#[derive(Debug)]
+pub(super) struct Skips {
+    /// The names whose latest values were not captured.
+    uncaptured: BTreeSet<String>,
+    unrepeatable_tools: Vec<String>,
+    /// Whether an assertion was not checked that could have ended the probe.
+    pub(super) lacks_guard: bool,
+}
+
+impl Skips {
+    pub(super) fn new(options: &PlanOptions) -> Self {
+        Self {
+            uncaptured: BTreeSet::new(),
+            unrepeatable_tools: options.unrepeatable_tools.clone(),
+            lacks_guard: false,
+        }
+    }
+
+    pub(super) fn contains(&self, call: &ToolCall) -> bool {
+        let is_unguarded =
+            self.lacks_guard && !call.cleanup && self.unrepeatable_tools.contains(&call.name);
+        let lacks_value = !self.uncaptured.is_empty()
+            && !flow::names(&call.arguments).is_disjoint(&self.uncaptured);
+        is_unguarded || lacks_value
+    }
+}
 
 impl Sequence {
     /// Stores the values that the current call captures. Returns a description of the first one that
@@ -22,7 +55,7 @@ impl Sequence {
             let uses = placeholders.iter().filter(|used| *used == name).count();
             match capture(path, result, uses, &mut self.path_budget) {
                 Ok(Some(value)) => {
-                    self.uncaptured.remove(name);
+                    self.skips.uncaptured.remove(name);
                     self.captured.insert(name.clone(), value);
                 }
                 Ok(None) => {
@@ -33,7 +66,8 @@ impl Sequence {
                     });
                 }
                 Err(limit) => {
-                    self.uncaptured.insert(name.clone());
+                    self.skips.uncaptured.insert(name.clone());
+                    self.findings.unchecked_tools.insert(call.name.clone());
                     let detail = format!(
                         "`{name}` was not captured: {limit}; calls that use it are skipped"
                     );
@@ -45,14 +79,14 @@ impl Sequence {
         missing
     }
 
-    /// Moves to the next call that needs no value that was too costly to capture.
+    /// Moves to the next call that is not skipped.
     pub(super) fn advance_call(&mut self) {
         self.next_call += 1;
         while let Some(call) = self.plan.calls.get(self.next_call)
-            && !self.uncaptured.is_empty()
-            && !flow::names(&call.arguments).is_disjoint(&self.uncaptured)
+            && self.skips.contains(call)
         {
-            self.uncaptured.extend(call.capture.keys().cloned());
+            self.skips.uncaptured.extend(call.capture.keys().cloned());
+            self.findings.unchecked_tools.insert(call.name.clone());
             self.next_call += 1;
         }
     }

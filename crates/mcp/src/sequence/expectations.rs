@@ -60,6 +60,8 @@ impl Sequence {
             }
             Checked::Failed(detail) => self.findings.violate(id, step, detail),
             Checked::NotChecked(detail) => {
+                let tool = self.plan.calls[self.next_call].name.clone();
+                self.findings.unchecked_tools.insert(tool);
                 let detail = self.with_call_number(detail);
                 self.findings.leave_unchecked(id, step, detail);
             }
@@ -86,7 +88,12 @@ impl Sequence {
                 "structuredContent or its schema is too large or complex for a probe to validate"
                     .to_owned(),
             ),
-            checked => checked,
+            Checked::NotChecked(detail) => {
+                self.skips.lacks_guard |=
+                    self.plan.severity(CheckId::CallExpected) == Severity::Fail;
+                Checked::NotChecked(detail)
+            }
+            checked @ (Checked::Passed | Checked::Failed(_)) => checked,
         }
     }
 
@@ -104,7 +111,7 @@ impl Sequence {
                     && names
                         .iter()
                         .all(|name| sequence.captured.contains_key(name))
-                    && names.is_disjoint(&sequence.uncaptured)
+                    && !sequence.skips.contains(call)
             })
         };
         // If no tool was called, there is nothing to clean up.

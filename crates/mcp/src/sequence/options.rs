@@ -1,6 +1,6 @@
 //! The settings of a sequence that the released [`crate::Plan`] cannot hold.
 
-use model::MonitorOptions;
+use model::MonitorDefinition;
 
 use super::reads::Read;
 use crate::additions::Addition;
@@ -12,6 +12,8 @@ pub struct PlanOptions {
     pub reads: Vec<Read>,
     /// Whether a result that is plainly an error fails the probe.
     pub fails_on_error_result: bool,
+    /// The tools that are not called after an assertion that was not checked, because it may guard them.
+    pub unrepeatable_tools: Vec<String>,
     /// What real applications would add to the requests.
     pub additions: Vec<&'static Addition>,
 }
@@ -21,15 +23,19 @@ impl PlanOptions {
     pub const NONE: &Self = &Self {
         reads: Vec::new(),
         fails_on_error_result: false,
+        unrepeatable_tools: Vec::new(),
         additions: Vec::new(),
     };
 
     /// Returns the options of a monitor's probes.
     #[must_use]
-    pub fn of(options: &MonitorOptions) -> Self {
+    pub fn of(definition: &MonitorDefinition) -> Self {
+        let options = &definition.options;
+        let unrepeatable = definition.calls.iter().filter(|call| !call.idempotent);
         Self {
             reads: Read::all(options),
             fails_on_error_result: options.fail_on_error_result,
+            unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
             additions: Vec::new(),
         }
     }

@@ -1,6 +1,6 @@
 //! Creates a sequence and chooses its first request.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
 
@@ -116,7 +116,7 @@ impl Sequence {
             called: Vec::new(),
             input_rounds: 0,
             captured: BTreeMap::new(),
-            uncaptured: BTreeSet::new(),
+            skips: super::captures::Skips::new(options),
             path_budget: model::internal::PathBudget::default(),
             trials: VecDeque::new(),
             skips_trials: false,

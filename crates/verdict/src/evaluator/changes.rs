@@ -245,6 +245,18 @@ pub fn set_unjudged_steps(evaluator: &mut Evaluator, steps: &[Step], now: Ms) {
     }
 }
 
+/// Returns the tool whose wrong results caused the open fault. Only a checked result can end that.
+#[must_use]
+pub fn tool_with_wrong_results(evaluator: &Evaluator) -> Option<&str> {
+    let current = &evaluator.current;
+    let level = if matches!(current.verdict, Verdict::Regional | Verdict::Partial) {
+        crate::current::wrong_result(&current.evidence)?
+    } else {
+        evaluator.unrecovered?.wrong_result?
+    };
+    Some(&evaluator.policy.calls.get(level - 1)?.tool)
+}
+
 /// Records an edit that changes what the monitor's probes do or accept.
 pub fn handle_probe_edit(evaluator: &mut Evaluator) {
     evaluator.memory.unserved = Unserved::default();

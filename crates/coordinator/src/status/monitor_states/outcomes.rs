@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 
 use model::Outcome;
 use rpc::internal::convert::{self, ConvertError};
-use rpc::internal::v1;
-use verdict::internal::{ProbeResult, Timing, handle_result};
+use rpc::internal::{NOT_CHECKED, v1};
+use verdict::internal::{ProbeResult, Timing, handle_result, tool_with_wrong_results};
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
@@ -62,6 +62,16 @@ impl MonitorStates {
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
         seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
+        // An unchecked result shows that the server answers, but not that a wrong result was corrected.
+        if seen.outcome.reason().is_none()
+            && let Some(tool) = tool_with_wrong_results(&entry.evaluator)
+            && record
+                .unchecked_tools
+                .iter()
+                .any(|unchecked| unchecked == tool)
+        {
+            seen.outcome = NOT_CHECKED;
+        }
         let result = ProbeResult {
             agent,
             seen: &seen,

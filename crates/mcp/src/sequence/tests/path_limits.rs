@@ -131,6 +131,8 @@ fn a_costly_capture_skips_only_the_calls_that_need_it() {
     let run = run_calls(calls, nested_lists());
     assert_not_checked(&run, "`a` was not captured: it exceeds the limit");
     assert_eq!(called(&run), ["make", "drop"]);
+    let unchecked = crate::findings::unchecked_tools(&run.findings);
+    assert_eq!(unchecked, ["make", "needs_a", "needs_c"]);
 }
 
 #[test]

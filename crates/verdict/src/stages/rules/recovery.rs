@@ -47,10 +47,6 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal
     // A regional or partial fault ends only when no agent fails any more.
     let has_recovered = |level: &LevelTally| level.fail == 0 && level.persistent == 0;
     let was_fault = matches!(was, Verdict::Regional | Verdict::Partial);
-    let unjudged = view.witnesses.unjudged_steps;
-    if was_fault && unjudged.overlaps(Steps::failing(&view.current.evidence)) {
-        return None;
-    }
     let blocked = view.witnesses.blocked & !view.faulty();
     let has_vote = view.set_of(|it| view.ballots.has_fresh_vote(it, view.policy.ttl(), view.now));
     let is_asked = view.set_of(|it| !view.ballots[it].is_abstaining) & !view.overdue;
@@ -98,6 +94,15 @@ pub(super) fn require_recovery(
     tally: &Tally,
     memory: &Memory,
 ) -> Option<Proposal> {
+    let was_fault = matches!(view.current.verdict, Verdict::Regional | Verdict::Partial);
+    let failing_steps = || Steps::failing(&view.current.evidence);
+    if was_fault
+        && matches!(proposal.verdict, Verdict::Up | Verdict::Degraded)
+        && view.witnesses.unjudged_steps.overlaps(failing_steps())
+    {
+        return None;
+    }
+
     let outage = view.unrecovered;
     let outage = outage.filter(|_| implies_success(proposal.verdict));
     if outage.is_none_or(|outage| has_succeeded(view, outage, tally, memory)) {

@@ -144,6 +144,9 @@ impl Scene {
         if matches!(outcome, Outcome::Failed(failure) if failure.step == Step::ToolsCall) {
             record.failed_tool = "search".into();
         }
+        if matches!(outcome, Outcome::Degraded { .. }) {
+            record.unchecked_tools = vec!["search".into()];
+        }
 
         let states = &self.fixture.assigner.states;
         states.apply_outcome(&context, &record).unwrap();
@@ -198,6 +201,48 @@ async fn stand_ins_end_no_outage_that_they_cannot_judge() {
         let verdict = states.view("docs", now()).unwrap().verdict.verdict;
         assert_eq!(verdict, Verdict::Outage);
 
+        assert_eq!(scene.run(&Outcome::Ok).await, Verdict::Up);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wider_outage_does_not_let_stand_ins_end_a_tools_outage() {
+    let mut scene = Scene::start(needs_json_path()).await;
+    let broken_tool = failure(Step::ToolsCall, Reason::ToolError);
+    let refused = failure(Step::Discover, Reason::TcpRefused);
+
+    for outcome in [broken_tool, refused, Outcome::Ok] {
+        assert_eq!(scene.run(&outcome).await, Verdict::Outage, "{outcome:?}");
+    }
+
+    scene.connect(CURRENT, Vec::new()).await;
+    assert_eq!(scene.run(&Outcome::Ok).await, Verdict::Up);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unchecked_result_ends_every_outage_except_that_of_a_wrong_result() {
+    let unchecked = Outcome::Degraded {
+        checks: vec![model::CheckId::CallExpected],
+    };
+    for (reason, ends) in [
+        (Reason::ToolError, true),
+        (Reason::ToolOutputInvalid, false),
+    ] {
+        let mut scene = Scene::start(needs_json_path()).await;
+        scene.connect(CURRENT, Vec::new()).await;
+        assert_eq!(scene.run(&unchecked).await, Verdict::Degraded);
+
+        let broken = failure(Step::ToolsCall, reason);
+        assert_eq!(scene.run(&broken).await, Verdict::Outage);
+        let verdict = scene.run(&unchecked).await;
+        assert_eq!(
+            matches!(verdict, Verdict::Degraded | Verdict::Up),
+            ends,
+            "{verdict}"
+        );
+
+        let refused = failure(Step::Discover, Reason::TcpRefused);
+        assert_eq!(scene.run(&refused).await, Verdict::Outage);
         assert_eq!(scene.run(&Outcome::Ok).await, Verdict::Up);
     }
 }
