@@ -101,7 +101,8 @@ pub fn names(arguments: &Map<String, Value>) -> BTreeSet<String> {
     names.map(str::to_owned).collect()
 }
 
-/// Returns the name in each placeholder, including repeated ones.
+/// Returns the name in each placeholder, including repeated ones. Internal to Parallax.
+#[doc(hidden)]
 #[must_use]
 pub fn placeholders(arguments: &Map<String, Value>) -> Vec<&str> {
     let mut found = Vec::new();

@@ -163,8 +163,6 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
-    let elapsed = probed.elapsed.saturating_sub(readings.untimed);
-    let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
     let retry_after = |result| health_retry_after(result, &plan);
     let from_health = health.as_ref().and_then(retry_after);
     let mut instances = instances(facts.instances, findings.instances, health.as_ref()).into_iter();
@@ -200,7 +198,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         steps: findings.steps,
         checks: checks.into_iter().map(|(check, _)| check).collect(),
         total_us,
-        own_us: elapsed_us.saturating_sub(total_us),
+        own_us: own_us(probed.elapsed.saturating_sub(readings.untimed), total_us),
     };
     let survey = Survey {
         report,
@@ -209,6 +207,12 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     };
     let sent = || Sent::new(probed.header_values, &arguments);
     finish(survey, raw.as_ref(), readings, probed.secrets, sent)
+}
+
+/// Returns the part of a probe's duration that no step took, in microseconds.
+fn own_us(elapsed: Duration, total_us: u64) -> u64 {
+    let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
+    elapsed_us.saturating_sub(total_us)
 }
 
 /// Removes the secrets from everything that a probe produced, and summarises its report.

@@ -94,12 +94,11 @@ impl Collector<'_> {
             // Stand-ins cannot end the warning, and no page replaces it while they probe.
             let outdated = sources.assignments.outdated(&row.monitor.name);
             let is_held = outdated.is_some_and(|outdated| outdated.omits_result_checks());
-            match row.summary.results {
-                ResultState::Off | ResultState::Sound { .. } if is_held => {
-                    Some(ResultState::Unknown)
-                }
-                state => Some(state),
+            let state = row.summary.results;
+            if is_held && matches!(state, ResultState::Off | ResultState::Sound { .. }) {
+                return Some(ResultState::Unknown);
             }
+            Some(state)
         })
     }
 

@@ -26,9 +26,9 @@ pub(super) struct Slice {
 
 /// A filter's condition on one child (§2.3.5).
 pub(super) enum Expression {
-    Or(Vec<Expression>),
-    And(Vec<Expression>),
-    Not(Box<Expression>),
+    Or(Vec<Self>),
+    And(Vec<Self>),
+    Not(Box<Self>),
     Exists(Query),
     Comparison(Box<(Operand, Operator, Operand)>),
 }
@@ -45,7 +45,7 @@ pub(super) enum Operand {
     Literal(Value),
     /// A singular query, or `value()` of any query.
     Value(Query),
-    Length(Box<Operand>),
+    Length(Box<Self>),
     Count(Query),
 }
 
