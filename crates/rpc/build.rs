@@ -10,7 +10,8 @@ use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
 /// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 31] = [
+const ADDED: [(&str, &str); 33] = [
+    ("Heartbeat", "are_routes_intact"),
     ("Heartbeat", "diskless"),
     ("Heartbeat", "dns_failing"),
     ("Heartbeat", "dns_us"),
@@ -26,6 +27,7 @@ const ADDED: [(&str, &str); 31] = [
     ("ProbeOutcome", "failing_check"),
     ("ProbeOutcome", "failing_issuer"),
     ("ProbeOutcome", "has_token_worked"),
+    ("ProbeOutcome", "host"),
     ("ProbeOutcome", "quota"),
     ("ProbeOutcome", "result_check"),
     ("ProbeOutcome", "states_quota"),
@@ -43,15 +45,19 @@ const ADDED: [(&str, &str); 31] = [
     ("TraceResult", "names"),
     ("WatchHello", "probe_options"),
 ];
-/// The messages that only those fields use. Each follows the released messages of its file.
-const ADDED_MESSAGES: [&str; 11] = [
+/// The messages and enums that only those fields use. Each follows the released ones of its file.
+const ADDED_TYPES: [&str; 15] = [
     "AddressCheck",
     "CallTiming",
     "DnsFacts",
     "ErrorResult",
     "FailingCheck",
     "HopName",
+    "HostFacts",
+    "LocalFailure",
+    "PreviousRoute",
     "ProbeTiming",
+    "RawFailure",
     "ResultCheck",
     "StatedQuota",
     "WidgetCheck",
@@ -79,7 +85,9 @@ fn released(mut set: FileDescriptorSet) -> FileDescriptorSet {
     }
     for file in &mut set.file {
         file.message_type
-            .retain(|it| !ADDED_MESSAGES.contains(&it.name()));
+            .retain(|it| !ADDED_TYPES.contains(&it.name()));
+        file.enum_type
+            .retain(|it| !ADDED_TYPES.contains(&it.name()));
     }
     set
 }
@@ -89,7 +97,7 @@ fn compile_grown(mut set: FileDescriptorSet, out: PathBuf) -> std::io::Result<()
     let path = |name: &str| format!(".parallax.v1.{name}");
     let messages = || set.file.iter().flat_map(|it| &it.message_type);
     let mut grown = BTreeSet::from(ADDED.map(|(message, _)| path(message)));
-    grown.extend(ADDED_MESSAGES.map(path));
+    grown.extend(ADDED_TYPES.map(path));
     while let Some(parent) = messages().find(|it| {
         !grown.contains(&path(it.name()))
             && it.field.iter().any(|it| grown.contains(it.type_name()))
@@ -97,7 +105,10 @@ fn compile_grown(mut set: FileDescriptorSet, out: PathBuf) -> std::io::Result<()
         grown.insert(path(parent.name()));
     }
     std::fs::create_dir_all(&out)?;
-    let mut builder = tonic_prost_build::configure().out_dir(out);
+    let mut builder = tonic_prost_build::configure()
+        .out_dir(out)
+        // Most outcomes lack this field, and should not grow by its size.
+        .boxed(path("ProbeOutcome.host"));
     let enums = set.file.iter().flat_map(|it| &it.enum_type);
     let names = messages()
         .map(|it| it.name())
