@@ -23,7 +23,7 @@ const TOLERATED_LOOKUP: Duration = Duration::from_millis(1800);
 /// The connection does not wait for a lookup that takes longer.
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);
 /// A lookup that takes longer has failed. This is glibc's timeout for a name server.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a check shows about DNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +33,22 @@ pub(crate) enum Lookup {
     /// The addresses, and how long the lookup took.
     Resolved(Vec<IpAddr>, Duration),
     /// The description of the failure.
+    Failed(String),
+    TimedOut,
+}
+
+impl Lookup {
+    pub(crate) const fn has_failed(&self) -> bool {
+        matches!(self, Self::Failed(_) | Self::TimedOut)
+    }
+}
+
+/// Why a canary was not reached.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unreached {
+    #[error("no response within {TIMEOUT:?}")]
+    TimedOut,
+    #[error("{0}")]
     Failed(String),
 }
 
@@ -50,14 +66,14 @@ pub(crate) fn check(
     canary: String,
     known: Vec<IpAddr>,
 ) -> (
-    impl Future<Output = Result<Reached, String>>,
+    impl Future<Output = Result<Reached, Unreached>>,
     impl Future<Output = Lookup>,
 ) {
     let lookup = look_up(dialer.clone(), canary.clone()).boxed().shared();
     let connecting = connect(dialer, canary, known, lookup.clone());
     let check = async {
         let result = timeout(TIMEOUT, Box::pin(connecting)).await;
-        result.map_err(|_| format!("no response within {TIMEOUT:?}"))?
+        result.map_err(|_| Unreached::TimedOut)?
     };
     (check, lookup)
 }
@@ -81,7 +97,7 @@ fn parse(dialer: &Dialer, canary: &str) -> Result<Endpoint, String> {
     Ok(EgressProxy::route(dialer, &target, None).ok_or("the address has no host")?)
 }
 
-async fn look_up(dialer: Dialer, canary: String) -> Lookup {
+pub(crate) async fn look_up(dialer: Dialer, canary: String) -> Lookup {
     let is_name = canary.parse::<SocketAddr>().is_err();
     let (true, Ok(endpoint)) = (is_name, parse(&dialer, &canary)) else {
         return Lookup::Skipped;
@@ -99,8 +115,9 @@ async fn look_up(dialer: Dialer, canary: String) -> Lookup {
         Ok(Ok(found)) => {
             Lookup::Resolved(found.iter().map(SocketAddr::ip).collect(), began.elapsed())
         }
+        Ok(Err(error)) if error.reason.is_timeout() => Lookup::TimedOut,
         Ok(Err(error)) => Lookup::Failed(format!("{}: {}", error.reason, error.detail)),
-        Err(_) => Lookup::Failed(format!("no DNS response within {LOOKUP_TIMEOUT:?}")),
+        Err(_) => Lookup::TimedOut,
     }
 }
 
@@ -109,13 +126,14 @@ async fn connect(
     canary: String,
     known: Vec<IpAddr>,
     lookup: impl Future<Output = Lookup> + Unpin + Clone,
-) -> Result<Reached, String> {
-    let endpoint = parse(&dialer, &canary)?;
+) -> Result<Reached, Unreached> {
+    let endpoint = parse(&dialer, &canary).map_err(Unreached::Failed)?;
     let deadline = Instant::now() + TOLERATED_LOOKUP;
     let mut addresses = lookup.clone().map(|lookup| match lookup {
         Lookup::Skipped => Ok(Vec::new()),
         Lookup::Resolved(addresses, _) => Ok(addresses),
-        Lookup::Failed(problem) => Err(problem),
+        Lookup::Failed(problem) => Err(Unreached::Failed(problem)),
+        Lookup::TimedOut => Err(Unreached::TimedOut),
     });
     let addresses = match timeout(SLOW_LOOKUP, &mut addresses).await {
         Ok(addresses) => addresses?,
@@ -135,9 +153,12 @@ async fn connect(
     {
         Ok(_) => Ok(match timeout_at(deadline, lookup).await {
             Ok(Lookup::Skipped | Lookup::Resolved(..)) => Reached::Normally,
-            Ok(Lookup::Failed(_)) | Err(_) => Reached::DespiteSlowLookup,
+            Ok(Lookup::Failed(_) | Lookup::TimedOut) | Err(_) => Reached::DespiteSlowLookup,
         }),
-        Err(error) => Err(format!("{}: {}", error.reason, error.detail)),
+        Err(error) => Err(Unreached::Failed(format!(
+            "{}: {}",
+            error.reason, error.detail
+        ))),
     }
 }
 
@@ -152,7 +173,7 @@ pub(crate) mod tests {
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
 
-    async fn check(dialer: &Dialer, canary: &str) -> (Result<Reached, String>, Lookup) {
+    async fn check(dialer: &Dialer, canary: &str) -> (Result<Reached, Unreached>, Lookup) {
         let (check, lookup) = super::check(dialer.clone(), canary.to_owned(), Vec::new());
         tokio::join!(check, lookup)
     }
@@ -205,7 +226,11 @@ pub(crate) mod tests {
             check(&dialer(Some(&certificate)), &address).await,
             (Ok(Reached::Normally), Lookup::Skipped)
         );
-        let problem = check(&dialer(None), &address).await.0.unwrap_err();
+        let problem = check(&dialer(None), &address)
+            .await
+            .0
+            .unwrap_err()
+            .to_string();
         assert!(problem.starts_with("tls_cert_untrusted: "), "{problem}");
     }
 
@@ -219,15 +244,23 @@ pub(crate) mod tests {
             policy: AddressPolicy::default(),
         });
         let result = check(&dialer.unwrap(), "canary.test:443").await;
-        assert!(matches!(result, (Err(_), Lookup::Failed(_))), "{result:?}");
+        assert!(matches!(result, (Err(_), Lookup::TimedOut)), "{result:?}");
     }
 
     #[tokio::test]
     async fn failed_check_reports_its_reason() {
         let closed = ports::internal::free_address().to_string();
-        let problem = check(&dialer(None), &closed).await.0.unwrap_err();
+        let problem = check(&dialer(None), &closed)
+            .await
+            .0
+            .unwrap_err()
+            .to_string();
         assert!(problem.starts_with("tcp_refused: "), "{problem}");
-        let problem = check(&dialer(None), "no host:1").await.0.unwrap_err();
+        let problem = check(&dialer(None), "no host:1")
+            .await
+            .0
+            .unwrap_err()
+            .to_string();
         assert!(problem.starts_with("url: "), "{problem}");
     }
 }

@@ -9,6 +9,7 @@
 //! | [`LocalSchedule`] | The monitors, their slots and the lease |
 //! | [`ProbePool`] | The running probes and their permits |
 //! | [`MonitorMemory`] | What earlier probes showed about each monitor |
+//! | [`Reached`] | The address at which each server last responded |
 //! | [`Health`] | The self-test, the peers and the scheduling delay |
 //! | [`Spool`] | The records that are not yet acknowledged |
 //! | [`Persistence`] | The disk |
@@ -58,6 +59,7 @@ use crate::origins::Origins;
 use crate::peers::Peers;
 use crate::persistence::Persistence;
 use crate::probe_pool::ProbePool;
+use crate::reached::Reached;
 use crate::record::LatencyWindows;
 use crate::report_stream::ReportStream;
 use crate::spool::Spool;
@@ -89,6 +91,7 @@ struct Core {
     cancel: CancellationToken,
     eras: EraMemory,
     memory: MonitorMemory,
+    reached: Reached,
     windows: LatencyWindows,
     spool: Spool,
     persistence: Persistence,
@@ -217,6 +220,7 @@ impl Core {
             cancel: CancellationToken::new(),
             eras: EraMemory::new(EraCache::MAX_ENDPOINTS),
             memory: MonitorMemory::default(),
+            reached: Reached::restore(restored.reached),
             windows: LatencyWindows::default(),
             spool: restored.spool,
             persistence: Persistence::new(restored.disk, boot),
@@ -248,7 +252,7 @@ impl Core {
 
     /// Waits for one event and handles it. Returns at `wake_at` if none arrives.
     async fn handle_next_event(&mut self, inbox: &mut Inbox, wake_at: Instant) {
-        let is_probing = !self.probes.is_empty();
+        let is_probing = !self.probes.is_empty() || self.health.is_checking();
         let wake_at = self.health.stalls.handle_wait(wake_at, is_probing, now());
         tokio::select! {
             biased;

@@ -6,6 +6,7 @@ mod checkpoint;
 mod layout;
 mod migration;
 mod overlay;
+mod reached;
 mod row;
 mod salvage;
 mod sent;
@@ -31,6 +32,7 @@ use layout::{
     CANARY, EPOCH, ITEMS, LANES, LEASE_ENDS, LEASE_WRITTEN, LOGIN_ENDPOINT, NUMBERS, RECORDS, TOKEN,
 };
 pub(crate) use layout::{Lease, OpenError, State, create_private_dir};
+pub(crate) use reached::ReachedAddress;
 #[cfg(any(test, feature = "simulation"))]
 pub use simulated::Medium;
 #[cfg(any(test, feature = "simulation"))]

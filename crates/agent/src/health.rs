@@ -5,26 +5,24 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use dial::Dialer;
 use dial::internal::{AddressLog, Fallback};
 use futures_util::FutureExt as _;
-use model::Report;
 use rpc::internal::v1;
 use tokio::task::JoinSet;
 
 use crate::address_checks::Families;
-use crate::canary::{self, Lookup, Reached};
+use crate::canary::{self, Lookup, Reached, Unreached};
 use crate::clock::{Clock, now, wall_ms};
 use crate::disk::Disk;
 use crate::lag::Lag;
-use crate::lost_time::LostTime;
 use crate::other_monitors::OtherMonitors;
 use crate::peers::Peers;
 use crate::record;
-use crate::self_test::{Failure, Masks, RoundId, SelfTest, may_be_resolver_fault};
+use crate::resolver_timer::ResolverTimer;
+use crate::self_test::{Failure, Masks, RoundId, SelfTest};
 use crate::stalls::Stalls;
 
 /// The first self-test round starts at a random time within this period after startup.
@@ -44,9 +42,10 @@ pub(crate) struct CanaryResult {
 enum Part {
     /// A connection to one address, which is no part of the self-test.
     Family(IpAddr, Option<model::Reason>, Instant),
-    Lookup(Lookup),
+    /// The result, and when the lookup started.
+    Lookup(Lookup, Instant),
     /// The result, the addresses that were tried, and when the check started.
-    Connection(Result<Reached, String>, AddressLog, Instant),
+    Connection(Result<Reached, Unreached>, AddressLog, Instant),
 }
 
 pub(crate) struct Health {
@@ -54,6 +53,7 @@ pub(crate) struct Health {
     pub(crate) peers: Peers,
     pub(crate) lag: Lag,
     pub(crate) stalls: Stalls,
+    pub(crate) resolver: ResolverTimer,
     canaries: Vec<String>,
     dialer: Dialer,
     canary_checks: JoinSet<CanaryResult>,
@@ -75,25 +75,20 @@ impl Health {
             peers,
             lag: Lag::new(boot),
             stalls: Stalls::default(),
+            resolver: ResolverTimer::new(dialer.clone(), canaries),
             canaries: canaries.to_vec(),
             dialer,
             canary_checks: JoinSet::new(),
         }
     }
 
-    /// Returns what this host lost while a probe ran.
-    pub(crate) fn lost_time(&mut self, probe: &Range<Instant>, at: Instant) -> LostTime {
-        LostTime {
-            stalls: self.stalls.within(probe, at),
-            lookup: self.self_test.dns_time(),
-        }
+    /// Returns `true` while a canary's check or lookup runs.
+    pub(crate) fn is_checking(&self) -> bool {
+        !self.canary_checks.is_empty()
     }
 
     /// Starts the self-test for a failed probe.
-    pub(crate) fn attest_failure(&mut self, failure: Failure, report: &Report, at: Instant) {
-        if may_be_resolver_fault(report) {
-            self.self_test.suspect_resolver(at);
-        }
+    pub(crate) fn attest_failure(&mut self, failure: Failure, at: Instant) {
         if self.self_test.has_canaries() || !self.peers.has_usable(at) {
             self.self_test.handle_failure(failure, at);
         } else {
@@ -105,6 +100,8 @@ impl Health {
 
     /// Ends the rounds that have timed out, and starts those that are due.
     pub(crate) fn handle_timeout(&mut self, families: &mut Families, at: Instant) {
+        let has_stalled_since = |began| self.stalls.any_since(began, at);
+        self.self_test.handle_stalls(has_stalled_since, at);
         self.self_test.handle_timeout(at);
         while let Some(round) = self.self_test.poll_round(at) {
             self.peers.request_pings();
@@ -193,8 +190,8 @@ impl Health {
             let connection = move |reached| Part::Connection(reached, fallback.log(), started);
             let (check, lookup) = canary::check(dialer, name.clone(), known);
             let result = move |part| CanaryResult { round, bit, part };
-            self.canary_checks
-                .spawn(lookup.map(Part::Lookup).map(result));
+            let lookup = lookup.map(move |lookup| Part::Lookup(lookup, started));
+            self.canary_checks.spawn(lookup.map(result));
             self.canary_checks.spawn(check.map(connection).map(result));
         }
     }
@@ -241,7 +238,9 @@ impl Health {
     ) -> bool {
         let CanaryResult { round, bit, part } = result;
         match part {
-            Part::Lookup(lookup) => self.self_test.handle_lookup(round, bit, lookup, at),
+            // A stall can cause a timeout, which then shows nothing about the resolver.
+            Part::Lookup(Lookup::TimedOut, started) if self.stalls.any_since(started, at) => {}
+            Part::Lookup(lookup, _) => self.self_test.handle_lookup(round, bit, lookup, at),
             Part::Family(address, failure, started) => families.record(address, failure, started),
             Part::Connection(result, log, started) => {
                 for (address, reason) in &log.failed {
@@ -253,7 +252,11 @@ impl Health {
                     families.record(address, None, started);
                 }
                 let was_untested = self.self_test.last().is_none();
-                self.handle_connection(round, bit, result, at);
+                if result == Err(Unreached::TimedOut) && self.stalls.any_since(started, at) {
+                    self.self_test.handle_stalled(round, bit, at);
+                } else {
+                    self.handle_connection(round, bit, result, at);
+                }
                 return was_untested && self.self_test.last().is_some();
             }
         }
@@ -264,7 +267,7 @@ impl Health {
         &mut self,
         round: RoundId,
         bit: usize,
-        result: Result<Reached, String>,
+        result: Result<Reached, Unreached>,
         at: Instant,
     ) {
         if let Err(problem) = &result {
@@ -272,12 +275,12 @@ impl Health {
             if round == FIRST_ROUND {
                 tracing::warn!(
                     canary,
-                    problem,
+                    problem = problem.to_string(),
                     "cannot reach a canary, so it cannot confirm that this agent's network \
                      works; allow connections to it, or set --canaries to reachable hosts"
                 );
             } else {
-                tracing::debug!(canary, problem, "canary check failed");
+                tracing::debug!(canary, %problem, "canary check failed");
             }
         }
         if result == Ok(Reached::DespiteSlowLookup) {

@@ -12,12 +12,13 @@ use http::{HeaderMap, HeaderValue};
 use mcp::Plan;
 use model::internal::Usage;
 use model::monitor::LANES;
-use model::{MonitorDefinition, Profile, TargetUrl};
+use model::{MonitorDefinition, MonitorSpec, Profile, TargetUrl};
 use probe::internal::Template;
 use prost::Message as _;
 use rpc::convert::{self, ConvertError};
 use rpc::internal::decode_probe;
 use rpc::internal::v1;
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use table::Items;
 
@@ -37,6 +38,8 @@ pub(crate) struct Item {
     /// The target's scheme, host and port. Rate limits are tracked per origin.
     pub(crate) origin: String,
     pub(crate) url: TargetUrl,
+    /// A hash of the settings that select the server's address. It is stored on disk.
+    pub(crate) destination: u64,
     /// The target's hosting provider, as far as it is known. See [`model::hosting::of`].
     pub(crate) hosting: String,
     /// Whether this agent checks how the target treats unauthenticated clients.
@@ -179,6 +182,7 @@ pub(crate) fn read(item: &v1::ScheduleItem) -> Result<Item, ConvertError> {
         origin: url.origin(),
         hosting: model::hosting::of(&item.hosting, url),
         url: url.clone(),
+        destination: destination(definition.spec()),
         checks_auth: item.looks_at_wall,
         is_gated: item.is_gated,
         deploy_mark: item.deploy_mark,
@@ -191,6 +195,17 @@ pub(crate) fn read(item: &v1::ScheduleItem) -> Result<Item, ConvertError> {
             template,
         }),
     })
+}
+
+fn destination(spec: &MonitorSpec) -> u64 {
+    let host = spec.url.as_url().host_str().unwrap_or_default();
+    let rules = Vec::from_iter(spec.connect_to.iter().map(ToString::to_string)).join(" ");
+    let settings = format!(
+        "{host} {} {} {rules}",
+        spec.url.port(),
+        spec.family.as_str()
+    );
+    xxh3_64(settings.as_bytes())
 }
 
 /// Converts a definition from the coordinator. Unless `token` is empty, it is sent as an
@@ -259,10 +274,10 @@ pub(crate) fn decode_stored(bytes: &[u8], wall_ms: u64) -> Option<v1::ScheduleIt
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    pub(super) fn item() -> v1::ScheduleItem {
+    pub(crate) fn item() -> v1::ScheduleItem {
         v1::ScheduleItem {
             monitor_id: "docs".into(),
             generation: 1,

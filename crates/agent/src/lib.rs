@@ -58,6 +58,7 @@ mod identity;
 mod item;
 mod lag;
 mod link;
+mod local_failure;
 mod local_schedule;
 mod lost_time;
 mod metrics;
@@ -69,8 +70,10 @@ mod peers;
 mod persistence;
 mod probe_pool;
 mod probe_proxy;
+mod reached;
 mod record;
 mod report_stream;
+mod resolver_timer;
 mod resolvers;
 mod self_test;
 #[cfg(any(test, feature = "simulation"))]

@@ -6,12 +6,13 @@ use std::time::Duration;
 use mcp::Plan;
 use model::report::StepReport;
 use model::{CheckId, Outcome, Period, Phase, Reason, Report};
+use rpc::internal::v1::HostFacts;
 
-use crate::record::micros;
+use crate::record::{micros, raw_failure};
 
 /// If the canaries' names take this long to resolve, the host's resolver is slow. The coordinator's
 /// warning about that ends below the same time.
-const SLOW_RESOLVER: Duration = Duration::from_millis(500);
+pub(crate) const SLOW_RESOLVER: Duration = Duration::from_millis(500);
 /// A wait that went on for longer after a stall was the server's.
 const WAKE_UP: Duration = Duration::from_millis(100);
 
@@ -24,18 +25,40 @@ pub(crate) struct LostTime {
 }
 
 impl LostTime {
-    /// Corrects the durations, and an outcome that they caused.
-    pub(crate) fn remove_from(&self, report: &mut Report, plan: &Plan) {
-        let measured_us = report.total_us;
+    /// Corrects the durations, and an outcome that they caused. Returns what the probe measured.
+    pub(crate) fn remove_from(&self, report: &mut Report, plan: &Plan) -> HostFacts {
         let stalled_us: u64 = self.stalls.iter().map(length_us).sum();
-        if 2 * stalled_us > measured_us && may_be_from_a_stall(report) {
+        let mut facts = HostFacts {
+            measured_us: report.total_us,
+            stalled_us: stalled_us.min(report.total_us),
+            lookup_us: lookup_us(report),
+            canary_lookup_us: self.lookup.map(micros),
+            ..HostFacts::default()
+        };
+
+        if let Outcome::Failed(failure) = &report.outcome
+            && 2 * stalled_us > report.total_us
+            && may_be_from_a_stall(failure.reason, report)
+        {
+            // A time limit that the stall exceeded leaves no failure to weigh.
+            if failure.reason != Reason::CheckViolated {
+                facts.raw_failure = Some(raw_failure(failure, &report.summary));
+            }
+
+            // Older coordinators and the agent's own latency windows rely on this outcome.
             let reason = Reason::ProberInternal;
             let seconds = Duration::from_micros(stalled_us).as_secs_f64();
             report.outcome = Outcome::Inconclusive { reason };
             report.summary =
                 format!("inconclusive: {reason}: the agent's host stalled for {seconds:.1} s");
-            return;
+        } else {
+            self.subtract(report, plan);
         }
+        facts
+    }
+
+    fn subtract(&self, report: &mut Report, plan: &Plan) {
+        let measured_us = report.total_us;
 
         // Later stalls go first, so that the earlier phases keep their offsets.
         for stall in &self.stalls {
@@ -59,6 +82,14 @@ impl LostTime {
             };
         }
     }
+}
+
+/// Returns the time that a probe spent in DNS lookups, including one that failed.
+pub(crate) fn lookup_us(report: &Report) -> u64 {
+    let steps = report.steps.iter();
+    steps
+        .filter_map(|step| step.phases_us.get(&Phase::Dns))
+        .sum()
 }
 
 /// Returns whether a check is about speed, and the report's times meet its limits.
@@ -96,18 +127,14 @@ const fn is_about_speed(check: CheckId) -> bool {
 }
 
 /// Returns whether the probe failed without an answer. A server also closes an idle connection.
-fn may_be_from_a_stall(report: &Report) -> bool {
-    let Outcome::Failed(failure) = &report.outcome else {
-        return false;
-    };
-    if failure.reason == Reason::CheckViolated {
+fn may_be_from_a_stall(reason: Reason, report: &Report) -> bool {
+    if reason == Reason::CheckViolated {
         return report
             .violations()
             .first()
             .is_some_and(|check| is_about_speed(check.id));
     }
-    failure.reason.is_timeout()
-        || matches!(failure.reason, Reason::TcpReset | Reason::HttpConnClosed)
+    reason.is_timeout() || matches!(reason, Reason::TcpReset | Reason::HttpConnClosed)
 }
 
 /// A stall lies within one phase, which is taken to be the shortest that is long enough.

@@ -14,6 +14,7 @@ use era_checks::EraChecks;
 use pause_limits::PauseLimits;
 use responder::ResponderLog;
 use responses::ResponseLog;
+pub(crate) use routes::MissingRoute;
 use routes::MissingRoutes;
 use slow::SlowDetector;
 use unusual::UnusualRequests;

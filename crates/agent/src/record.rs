@@ -112,6 +112,23 @@ pub(crate) fn outcome(
     }
 }
 
+/// Adds the facts about the agent's host to an outcome record.
+pub(crate) fn attach_host(record: &mut v1::Record, facts: Option<v1::HostFacts>) {
+    if let Some(v1::record::Kind::Outcome(outcome)) = &mut record.kind {
+        outcome.host = facts.map(Box::new);
+    }
+}
+
+/// Converts a failure that the record's outcome reports as inconclusive.
+pub(crate) fn raw_failure(failure: &model::Failure, summary: &str) -> v1::RawFailure {
+    v1::RawFailure {
+        step: convert::step(failure.step).into(),
+        phase: convert::phase(failure.phase).into(),
+        reason: convert::reason(failure.reason).into(),
+        text: truncate(summary, limits::MAX_TEXT_BYTES),
+    }
+}
+
 /// Returns the check of a probe's results. A failed probe can show an error, but not that there is none.
 fn result_check(report: &Report, readings: &Readings) -> Option<v1::ResultCheck> {
     let errors = readings.results.errors();
@@ -332,11 +349,16 @@ pub(crate) fn is_gap(record: &v1::Record) -> bool {
     matches!(record.kind, Some(v1::record::Kind::Gap(_)))
 }
 
-/// Returns `true` for a failed outcome or an attestation. A full spool evicts these last.
+/// Returns `true` for a failed outcome, a raw failure or an attestation. A full spool evicts these
+/// last.
 pub(crate) fn is_failure(record: &v1::Record) -> bool {
     use v1::record::Kind;
     match &record.kind {
-        Some(Kind::Outcome(outcome)) => outcome.kind() == v1::OutcomeKind::Failed,
+        Some(Kind::Outcome(outcome)) => {
+            let host = outcome.host.as_ref();
+            outcome.kind() == v1::OutcomeKind::Failed
+                || host.is_some_and(|host| host.raw_failure.is_some())
+        }
         Some(Kind::Attestation(_)) => true,
         Some(
             Kind::Window(_)

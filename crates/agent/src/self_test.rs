@@ -8,19 +8,23 @@
 //! This module does no I/O. The caller passes in the time and performs the checks.
 
 mod resolver;
+mod round;
+mod stalled;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use crate::canary::{Lookup, TIMEOUT};
 pub(crate) use resolver::may_be_resolver_fault;
+use round::Round;
+pub(crate) use round::{Masks, RoundId};
 
 /// Minimum time between the starts of two rounds, however many failures need one. Together with the
 /// canary timeout, this means a failure is attested within 2.5 s.
 const MIN_ROUND_GAP: Duration = Duration::from_millis(500);
 /// Interval between rounds while the self-test is healthy.
 const HEALTHY_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval between rounds until two consecutive rounds have passed.
+/// Interval between rounds until two consecutive rounds have passed, and while the agent is offline.
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(15);
 /// A round that ended longer ago than this cannot attest a new failure.
 const MAX_ROUND_AGE: Duration = Duration::from_secs(5);
@@ -37,24 +41,6 @@ const PEER_WAIT: Duration = Duration::from_millis(900);
 /// can have.
 const MAX_WAITING: usize = 32_768;
 
-/// Identifies a round.
-pub(crate) type RoundId = u64;
-
-/// The result of a round, with one bit per canary in the order of the settings. Also used for
-/// peers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Masks {
-    pub(crate) asked: u64,
-    pub(crate) answered: u64,
-}
-
-impl Masks {
-    /// Returns `true` if fewer than half of the counted canaries responded.
-    pub(crate) const fn is_bad(self) -> bool {
-        self.answered.count_ones() * 2 < self.asked.count_ones()
-    }
-}
-
 /// A failed probe whose outcome record has been spooled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
@@ -63,6 +49,8 @@ pub(crate) struct Failure {
     pub(crate) seq: u64,
     /// When the probe started.
     pub(crate) began: Instant,
+    /// Whether a slow resolver could explain the failure.
+    pub(crate) may_be_resolver_fault: bool,
 }
 
 #[derive(Debug)]
@@ -73,33 +61,6 @@ struct Canary {
     /// The latest finished lookup, and its round.
     lookup: Lookup,
     lookup_round: RoundId,
-}
-
-#[derive(Debug)]
-struct Round {
-    id: RoundId,
-    began: Instant,
-    ended: Option<Instant>,
-    /// The canaries that counted when the round started.
-    counted: u64,
-    /// The canaries whose results must arrive before the round ends.
-    needed: u64,
-    /// The canaries whose results have not arrived yet.
-    missing: u64,
-    answered: u64,
-    /// The canaries that responded although their lookup was slow.
-    slow: u64,
-}
-
-impl Round {
-    /// Returns the round's result. A canary that responds in this round counts even if it did not
-    /// before.
-    const fn masks(&self) -> Masks {
-        Masks {
-            asked: self.counted | self.answered,
-            answered: self.answered,
-        }
-    }
 }
 
 /// The state of the self-test.
@@ -121,8 +82,10 @@ pub(crate) struct SelfTest {
     good_in_a_row: u32,
     is_bad: bool,
     has_changed: bool,
-    /// Until this time, a canary with a slow lookup has failed.
-    strict_until: Option<Instant>,
+    /// Whether the report stream is not open.
+    is_offline: bool,
+    /// The start and the result of the latest finished round that no stall left empty.
+    last_informative: Option<(Instant, Masks)>,
 }
 
 impl SelfTest {
@@ -159,7 +122,8 @@ impl SelfTest {
             good_in_a_row: 0,
             is_bad: false,
             has_changed: false,
-            strict_until: None,
+            is_offline: false,
+            last_informative: None,
         }
     }
 
@@ -175,7 +139,8 @@ impl SelfTest {
             .clone()
             .rfind(|round| round.ended.is_some_and(is_fresh));
         if let Some(round) = usable {
-            self.ready.push_back((failure, round.masks()));
+            let masks = round.masks_for(&failure);
+            self.ready.push_back((failure, masks));
             return;
         }
         let after = if later.any(|round| round.ended.is_none()) {
@@ -206,6 +171,16 @@ impl SelfTest {
         }
     }
 
+    /// Records whether the report stream is closed. Rounds are then frequent, so that the backlog
+    /// shows whether the agent had also lost its canaries.
+    pub(crate) fn set_offline(&mut self, is_offline: bool, now: Instant) {
+        // The first round keeps its jitter.
+        if is_offline && !self.is_offline && self.last_round_id > 0 {
+            self.next_at = self.next_at.min(now);
+        }
+        self.is_offline = is_offline;
+    }
+
     /// Records the result of one canary check.
     pub(crate) fn handle_answer(&mut self, id: RoundId, bit: usize, is_ok: bool, now: Instant) {
         if let (true, Some(canary)) = (is_ok, self.canaries.get_mut(bit)) {
@@ -222,6 +197,8 @@ impl SelfTest {
             return; // The round has already been discarded.
         };
         let round = &mut self.rounds[at];
+        // The round may have timed out in a stall before this result was read.
+        round.stalled &= !(round.missing & (1 << bit));
         round.missing &= !(1 << bit);
         round.answered |= u64::from(is_ok) << bit;
         if round.ended.is_none() && round.missing & round.needed == 0 {
@@ -253,16 +230,24 @@ impl SelfTest {
         round.ended = Some(now);
         let (began, masks) = (round.began, round.masks());
         let done = self.waiting.extract_if(.., |(after, _)| began > *after);
-        self.ready.extend(done.map(|(_, failure)| (failure, masks)));
+        for (_, failure) in done {
+            let masks = round.masks_for(&failure);
+            self.ready.push_back((failure, masks));
+        }
         if newest.is_some_and(|newest| newest > began) {
             return; // A more recent round has already ended.
         }
+        if masks.asked == 0 && round.counted != 0 {
+            return; // Every check stalled, so the round is neither good nor bad.
+        }
+
+        self.last_informative = Some((began, masks));
         self.good_in_a_row = if masks.is_bad() {
             0
         } else {
             self.good_in_a_row.saturating_add(1)
         };
-        if self.good_in_a_row >= 2 {
+        if self.good_in_a_row >= 2 && !self.is_offline {
             self.next_at = self.next_at.max(began + HEALTHY_INTERVAL);
         }
         self.has_changed |= self.is_bad != masks.is_bad();
@@ -319,6 +304,7 @@ impl SelfTest {
             missing: all_canaries,
             answered: 0,
             slow: 0,
+            stalled: 0,
         });
         if needed == 0 {
             self.end(self.rounds.len() - 1, now);
@@ -347,6 +333,12 @@ impl SelfTest {
     /// Returns the start time and result of the most recent finished round.
     pub(crate) fn last(&self) -> Option<(Instant, Masks)> {
         self.newest().map(|round| (round.began, round.masks()))
+    }
+
+    /// Like [`Self::last`], but skips rounds that a stall left empty. Returns `None` if no canary counts.
+    pub(crate) fn last_counted(&self) -> Option<(Instant, Masks)> {
+        let mut rounds = [self.last(), self.last_informative].into_iter().flatten();
+        rounds.find(|(_, masks)| masks.asked != 0)
     }
 
     /// Returns `true` if any canaries are configured.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-/// How often the agent wakes while a probe runs. A stall is measured up to this much too short.
+/// How often the agent wakes while a probe or a canary check runs. A stall is measured up to this much too short.
 const TICK: Duration = Duration::from_millis(50);
 /// A shorter delay is ordinary scheduling.
 const MIN_STALL: Duration = Duration::from_millis(300);
@@ -63,6 +63,11 @@ impl Stalls {
             .map(|stall| offset(stall.start)..offset(stall.end))
             .filter(|part| !part.is_empty())
             .collect()
+    }
+
+    /// Returns whether the process has stalled after `start`.
+    pub(crate) fn any_since(&mut self, start: Instant, now: Instant) -> bool {
+        !self.within(&(start..now), now).is_empty()
     }
 
     /// Returns whether the host stalls often enough to tell its operator.

@@ -16,8 +16,12 @@ use crate::error::DialError;
 /// RFC 8305 §5, "Connection Attempt Delay".
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
+/// The attempts of a race that no address won.
+#[derive(Debug)]
+pub(crate) struct Failures(pub(crate) Vec<(SocketAddr, io::Error)>);
+
 /// Opens a TCP connection to the first address that responds.
-pub(crate) async fn race(addresses: &[IpAddr], port: u16) -> Result<TcpStream, DialError> {
+pub(crate) async fn race(addresses: &[IpAddr], port: u16) -> Result<TcpStream, Failures> {
     first(addresses, port, attempt).await
 }
 
@@ -26,7 +30,7 @@ pub(crate) async fn first<T, F>(
     addresses: &[IpAddr],
     port: u16,
     attempt: impl Fn(SocketAddr) -> F,
-) -> Result<T, DialError>
+) -> Result<T, Failures>
 where
     F: Future<Output = io::Result<T>>,
 {
@@ -47,7 +51,7 @@ where
             finished = attempts.next() => match finished {
                 Some((_, Ok(stream))) => return Ok(stream),
                 Some((address, Err(error))) => failures.push((address, error)),
-                None => return Err(classify_connect_errors(&failures)),
+                None => return Err(Failures(failures)),
             },
             () = delay, if !waiting.is_empty() => {}
         }
@@ -84,29 +88,39 @@ fn alternate(addresses: &[IpAddr]) -> Vec<IpAddr> {
     ordered
 }
 
-fn classify_connect_errors(failures: &[(SocketAddr, io::Error)]) -> DialError {
-    // Report the most informative failure. A refused connection says more than a missing route, and
-    // a host without an IPv6 address of its own learns nothing about the server.
-    let rank = |(address, error): &&(SocketAddr, io::Error)| {
-        let reason = reason(*address, error);
-        if reason == Reason::ProberInternal && address.is_ipv6() && is_without_address(error) {
-            return 2;
-        }
-        u8::from(reason == Reason::TcpUnreachable)
-    };
-    let reported = failures.iter().min_by_key(rank);
-    let Some((address, error)) = reported else {
-        return DialError::new(Reason::ProberInternal, "no address to connect to");
-    };
-    let others = match failures.len() {
-        0 | 1 => String::new(),
-        2 => " (1 other address also failed)".to_owned(),
-        n => format!(" ({} other addresses also failed)", n - 1),
-    };
-    DialError::new(
-        reason(*address, error),
-        format!("{address}: {error}{others}"),
-    )
+impl Failures {
+    /// Returns the most informative failure. A refused connection says more than a missing route,
+    /// and a host without an IPv6 address of its own learns nothing about the server.
+    fn reported(&self) -> Option<&(SocketAddr, io::Error)> {
+        self.0.iter().min_by_key(|(address, error)| {
+            let reason = reason(*address, error);
+            if reason == Reason::ProberInternal && address.is_ipv6() && is_without_address(error) {
+                return 2;
+            }
+            u8::from(reason == Reason::TcpUnreachable)
+        })
+    }
+
+    /// Returns the address of the reported failure, if that is `EPERM`.
+    pub(crate) fn denied(&self) -> Option<SocketAddr> {
+        let (address, error) = self.reported()?;
+        (error.raw_os_error() == Some(libc::EPERM)).then_some(*address)
+    }
+
+    pub(crate) fn explain(&self) -> DialError {
+        let Some((address, error)) = self.reported() else {
+            return DialError::new(Reason::ProberInternal, "no address to connect to");
+        };
+        let others = match self.0.len() {
+            0 | 1 => String::new(),
+            2 => " (1 other address also failed)".to_owned(),
+            n => format!(" ({} other addresses also failed)", n - 1),
+        };
+        DialError::new(
+            reason(*address, error),
+            format!("{address}: {error}{others}"),
+        )
+    }
 }
 
 /// Classifies a failed connect when it is not known which of `addresses` the error belongs to.
@@ -200,11 +214,7 @@ mod tests {
                 (address.parse().unwrap(), io::Error::from_raw_os_error(code))
             };
             let errors: Vec<_> = failures.iter().map(failed).collect();
-            assert_eq!(
-                classify_connect_errors(&errors).reason,
-                reported,
-                "{failures:?}"
-            );
+            assert_eq!(Failures(errors).explain().reason, reported, "{failures:?}");
         }
     }
 
@@ -222,7 +232,8 @@ mod tests {
         let port = ports::internal::free_address().port();
         let error = race(&["127.0.0.1".parse().unwrap()], port)
             .await
-            .unwrap_err();
+            .unwrap_err()
+            .explain();
         assert_eq!(error.reason, Reason::TcpRefused);
         assert!(error.detail.starts_with("127.0.0.1:"), "{}", error.detail);
     }

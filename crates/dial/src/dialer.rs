@@ -22,7 +22,7 @@ use crate::rebinding::RebindingGuard;
 use crate::resolve::{NameResolver, Resolution, Wait, is_localhost};
 use crate::resume::Session;
 use crate::roots::Roots;
-use crate::route::MissingRoute;
+use crate::route::LocalFailures;
 use crate::share::{ByteBudget, ByteShare};
 use crate::tls::{Alpn, HandshakeMode, TlsClient};
 use crate::{connect, tcp_info, tunnel};
@@ -70,7 +70,7 @@ pub struct Dialer {
     budget: Option<ByteBudget>,
     egress: Option<egress::EgressProxy>,
     pub(crate) fallback: Option<Fallback>,
-    pub(crate) missing_route: Option<MissingRoute>,
+    pub(crate) local_failures: Option<LocalFailures>,
     pub(crate) rebinding: Option<RebindingGuard>,
 }
 
@@ -87,7 +87,7 @@ impl Dialer {
             budget: None,
             egress: None,
             fallback: None,
-            missing_route: None,
+            local_failures: None,
             rebinding: None,
         })
     }
@@ -337,8 +337,8 @@ impl Dialer {
             Some(fallback) => Box::pin(fallback.race(allowed, port)).await,
             None => connect::race(allowed, port).await,
         };
-        let mut stream =
-            connected.map_err(|error| self.blame(allowed, attribute_to_hop(endpoint, error)))?;
+        let mut stream = connected
+            .map_err(|failures| attribute_to_hop(endpoint, self.blame(endpoint, &failures)))?;
         let address = stream.peer_addr().map_err(|error| {
             attribute_to_hop(
                 endpoint,

@@ -43,6 +43,11 @@ impl Endpoint {
         })
     }
 
+    /// Returns the URL's `host:port`, whatever the destination of the connection.
+    pub(crate) fn url_authority(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+
     /// Sets the proxy to tunnel through. The proxy resolves the endpoint's name. The proxy itself
     /// may have any address, because the operator configured it.
     ///

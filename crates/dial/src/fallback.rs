@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 use crate::resolve::facts::{Answers, DnsFacts};
-use crate::{DialError, Dialer, connect};
+use crate::{Dialer, connect};
 
 /// What the lookups and TCP connections of a dialer show about the target's addresses.
 #[derive(Debug, Clone, Default)]
@@ -94,7 +94,7 @@ impl Fallback {
         &self,
         addresses: &[IpAddr],
         port: u16,
-    ) -> Result<TcpStream, DialError> {
+    ) -> Result<TcpStream, connect::Failures> {
         self.0.log.lock().allowed = addresses.to_vec();
         self.0.log.lock().failed.clear();
         let tried = Mutex::new(Vec::new());

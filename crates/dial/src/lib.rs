@@ -87,6 +87,6 @@ pub mod internal {
     pub use crate::rebinding::RebindingGuard;
     pub use crate::resolve::facts::{DnsFacts, dns_facts};
     pub use crate::resolve::reverse_name;
-    pub use crate::route::MissingRoute;
+    pub use crate::route::{LocalFailure, LocalFailures, lacks_route};
     pub use crate::verify::Deviation;
 }

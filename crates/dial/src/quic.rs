@@ -127,7 +127,7 @@ impl Dialer {
             address,
         } = first_response
             .await
-            .map_err(|error| self.blame(allowed, error))?;
+            .map_err(|failures| self.blame(endpoint, &failures))?;
         RebindingGuard::record(self, endpoint, address.ip());
         watch(Progress::Connected(address));
         watch(Progress::Phase(Phase::Tls));

@@ -129,7 +129,9 @@ impl Core {
         let template = &item.spec.template;
         let mut job = Box::new(template.job(plan, &self.config.contact, telemetry::clock::wall()));
         job.health = None;
-        let dialer = template.dialer(&self.dialer);
+        let mut dialer = template.dialer(&self.dialer);
+        // A local firewall may reject one address, which must not count against the server.
+        dial::internal::LocalFailures::watch(&mut dialer);
         let cancel = self.cancel.clone();
         self.address_checks.running.spawn(async move {
             let (failure, report) = if is_request {
@@ -161,8 +163,11 @@ impl Core {
         if let Some(report) = &done.report {
             self.handle_rate_limit(&done.item, &done.item.requester(), report);
         }
-        let is_local =
-            done.failure == Some(Reason::TcpUnreachable) && !dial::has_route(done.check.address);
+        let may_be_unsent = matches!(
+            done.failure,
+            Some(Reason::TcpUnreachable | Reason::ProberInternal)
+        );
+        let is_local = may_be_unsent && !dial::has_route(done.check.address);
         if self.schedule.is_current(&done.item) && !is_local {
             self.address_checks
                 .scheduler

@@ -8,6 +8,9 @@ use crate::health::CanaryResult;
 impl Core {
     /// Starts the self-test rounds that are due and records the results of finished ones.
     pub(super) fn run_self_test(&mut self, at: Instant) {
+        self.health
+            .self_test
+            .set_offline(!self.stream.is_open(), at);
         let families = &mut self.address_checks.scheduler.families;
         self.health.handle_timeout(families, at);
         while let Some((lane, record)) = self
@@ -234,8 +237,9 @@ mod tests {
             lane: 5,
             seq: 0,
             began: at - core.clock.since_boot(at),
+            may_be_resolver_fault: crate::self_test::may_be_resolver_fault(&report),
         };
-        core.health.attest_failure(failure, &report, now());
+        core.health.attest_failure(failure, now());
         run_until(core, inbox, |core| attestation(core).is_some()).await;
         let attestation = attestation(core).unwrap();
         assert_eq!(attestation.canaries_asked, 1);
@@ -243,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn slow_resolver_fails_the_self_test_only_if_it_could_explain_the_failure() {
+    async fn slow_resolver_fails_an_attestation_only_if_it_could_explain_the_failure() {
         let cases = [
             (model::Reason::TcpRefused, 3000, true),
             (model::Reason::TlsTimeout, 1500, true),
@@ -281,6 +285,30 @@ mod tests {
         .await;
         assert!(!core.health.self_test.last().unwrap().1.is_bad());
         assert!(!attests(&mut core, &mut inbox, model::Reason::DnsTimeout, 5000).await);
+    }
+
+    #[tokio::test]
+    async fn first_probe_after_the_resolver_became_slow_is_not_slow() {
+        let (mut core, _inbox) = core_with_resolver(1).await;
+        schedule(
+            &mut core,
+            &closed().replace("127.0.0.1", "a.test"),
+            &["docs"],
+        );
+        core.start("docs", 1);
+        let done = core.probes.join_next().await.unwrap();
+        core.handle_done(done);
+
+        let Kind::Outcome(outcome) = &spooled(&core)[0] else {
+            panic!("expected an outcome");
+        };
+        let host = outcome.host.as_ref().unwrap();
+        assert!(host.lookup_us >= 1_000_000, "{host:?}");
+        assert!(host.canary_lookup_us() >= 1_000_000, "{host:?}");
+        assert!(
+            outcome.total_us + 1_000_000 <= host.measured_us,
+            "{outcome:?}"
+        );
     }
 
     #[tokio::test]

@@ -161,6 +161,7 @@ impl Core {
         let heartbeat = v1::Heartbeat {
             lacks_ipv4: routes.lacks(IpAddr::is_ipv4, monitors),
             lacks_ipv6: routes.lacks(IpAddr::is_ipv6, monitors),
+            are_routes_intact: routes.are_intact(),
             sent_at_us: record::micros(self.clock.since_boot(at)),
             wall_unix_ms: telemetry::clock::wall().as_millisecond(),
             draining: self.is_draining,

@@ -220,6 +220,7 @@ impl Core {
             self.spool_windows();
             self.schedule.remove(monitor, self.persistence.disk());
             self.memory.remove(monitor);
+            self.reached.remove(monitor, self.persistence.disk());
             self.widget_checks.reset(monitor);
             self.address_checks.scheduler.remove(monitor);
         }

@@ -165,7 +165,7 @@ impl Core {
         let known = self.eras.lookup(job.plan.url.as_url().as_str());
         job.plan.known = known.filter(|record| model::internal::is_old_revision(record.revision));
         let (mut dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
-        dial::internal::MissingRoute::watch(&mut dialer);
+        dial::internal::LocalFailures::watch(&mut dialer);
         let run = Run {
             id,
             cancel: cancel.clone(),

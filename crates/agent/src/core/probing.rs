@@ -4,12 +4,11 @@
 //! does not affect the monitor's slots.
 
 mod eras;
+mod host;
 
-use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use dial::internal::MissingRoute;
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
@@ -23,6 +22,7 @@ use crate::probe_pool::{EndedProbe, RunningProbe};
 use crate::record::{self, Cause};
 use crate::self_test::Failure;
 use crate::tool_lists::ListChange;
+use host::HostReadings;
 
 /// Maximum length of a confirmation ID.
 const MAX_CONFIRMATION_ID_BYTES: usize = 64;
@@ -33,8 +33,7 @@ pub(super) struct FinishedProbe {
     cause: Cause,
     started: Instant,
     ended: Instant,
-    /// An address of a name to which this host has no route.
-    unroutable: Option<IpAddr>,
+    host: HostReadings,
     trace: Option<TraceId>,
     report: Box<Report>,
     response: Option<Box<Captured>>,
@@ -152,7 +151,7 @@ impl Core {
             slow_at: slow_at.filter(|_| !is_confirmation),
         };
         let (mut dialer, cancel) = (template.dialer(&self.dialer), self.cancel.clone());
-        let missing_route = MissingRoute::watch(&mut dialer);
+        let host = self.watch_host(&mut dialer);
         let comparer = self.memory.tool_lists.comparer(&item.monitor);
         let check = self.memory.era_checks.plan(&item, is_confirmation);
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
@@ -171,13 +170,14 @@ impl Core {
             let template = &item.spec.template;
             let job = || template.job(item.plan(), &contact, telemetry::clock::wall());
             let other_era = check.run(&dialer, job, &mut survey, took, &cancel).await;
+            let host = host.finish(&survey.report, &cancel).await;
             let listing = survey.listing.filter(|_| tracks_list);
             FinishedProbe {
                 item,
                 cause,
                 started,
                 ended: started + took,
-                unroutable: missing_route.address(),
+                host,
                 trace,
                 report: Box::new(survey.report),
                 response: response.map(Box::new),
@@ -229,19 +229,6 @@ impl Core {
         }
     }
 
-    /// Keeps the faults of this host out of the server's result, and notes them for the heartbeat.
-    fn excuse_host(&mut self, done: &mut FinishedProbe) {
-        let monitor = &done.item.monitor;
-        if self.schedule.items.contains(monitor) {
-            self.memory
-                .missing_routes
-                .handle_probe(monitor, done.unroutable);
-        }
-
-        let lost = self.health.lost_time(&(done.started..done.ended), now());
-        lost.remove_from(&mut done.report, &done.item.spec.template.plan);
-    }
-
     /// Updates what decides the next probes, and adds the faults that earlier checks found to the report.
     fn learn_from(&mut self, done: &mut FinishedProbe) {
         self.remember_era(done);
@@ -263,13 +250,14 @@ impl Core {
 
     /// Spools the records for a finished probe and updates the state that depends on it.
     fn record_result(&mut self, mut done: FinishedProbe) {
-        self.excuse_host(&mut done);
         crate::probe_proxy::add_hint(&mut done.report);
+        let facts = self.host_facts(&mut done);
         self.learn_from(&mut done);
         let FinishedProbe {
             item,
             cause,
             started,
+            host,
             trace,
             report,
             response,
@@ -283,13 +271,13 @@ impl Core {
             other_monitors.handle_probe(&item.monitor, &item.hosting, &report, started);
         }
         let is_slot = matches!(cause, Cause::Slot(_));
-        let is_failure = matches!(report.outcome, Outcome::Failed(_));
+        let has_failed = matches!(report.outcome, Outcome::Failed(_));
         let age = self.clock.since_boot(started);
         let answerer = self.answerer(&item, &report);
         let mut outcome = record::outcome(&item, cause, age, trace, &report, answerer, &readings);
         self.attach_address_checks(&mut outcome, &item, &report, &readings.addresses, started);
         let response =
-            response.filter(|_| is_failure && self.schedule.items.contains(&item.monitor));
+            response.filter(|_| has_failed && self.schedule.items.contains(&item.monitor));
         self.memory
             .responses
             .attach(&mut outcome, response.map(|boxed| *boxed), now());
@@ -297,8 +285,11 @@ impl Core {
             self.widget_checks.attach(&mut outcome, started);
             self.check_widgets(&item, &report, is_slot, change.as_ref());
         }
+        record::attach_host(&mut outcome, facts);
+
         // Failures and confirmations are urgent. A verdict waits for a confirmation, whatever its
         // outcome.
+        let is_failure = record::is_failure(&outcome);
         let seq = self.spool(item.lane, outcome, is_failure || !is_slot);
         if is_failure {
             let failure = Failure {
@@ -306,30 +297,36 @@ impl Core {
                 lane: item.lane,
                 seq,
                 began: started,
+                may_be_resolver_fault: host.may_be_resolver_fault,
             };
-            self.health.attest_failure(failure, &report, now());
+            self.health.attest_failure(failure, now());
         }
         if is_slot {
-            if matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
-                item.spec.record_success();
-                // Use the total time, including the health page and other protocols, so that a slow
-                // extra check is not mistaken for a hanging target.
-                let took = now().saturating_duration_since(started);
-                let took = took.saturating_sub(readings.untimed);
-                self.memory
-                    .slow_detector
-                    .handle_success(&item.monitor, item.generation, took);
-            }
-            // Only scheduled probes enter latency windows, so that window counts match slot
-            // outcomes.
-            // One timestamp gives the monitor's new windows the same deadline.
-            let at = now();
-            for (series, us) in record::latencies(&item.monitor, &report) {
-                self.windows.recorder.record(&series, us, seq, at);
-            }
-            self.spool_windows();
+            // Use the total time, including the health page and other protocols, so that a slow
+            // extra check is not mistaken for a hanging target.
+            let took = now().saturating_duration_since(started);
+            let took = took.saturating_sub(readings.untimed + host.waited);
+            self.record_latencies(&item, &report, took, seq);
         }
         self.report_tool_list(&item, age, &report, change);
+    }
+
+    /// Records the times of a scheduled probe. Confirmations enter no latency window, so that
+    /// window counts match slot outcomes.
+    fn record_latencies(&mut self, item: &Item, report: &Report, took: Duration, seq: u64) {
+        if matches!(report.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
+            item.spec.record_success();
+            self.memory
+                .slow_detector
+                .handle_success(&item.monitor, item.generation, took);
+        }
+
+        // One timestamp gives the monitor's new windows the same deadline.
+        let at = now();
+        for (series, us) in record::latencies(&item.monitor, report) {
+            self.windows.recorder.record(&series, us, seq, at);
+        }
+        self.spool_windows();
     }
 
     /// Returns the responder if the record should include it, which is always the case when the

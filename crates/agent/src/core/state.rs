@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use super::{Core, Inbox, now};
 use crate::clock::wall_ms;
 use crate::config::Config;
-use crate::disk::{Disk, DiskEvent, Lease, OpenError};
+use crate::disk::{Disk, DiskEvent, Lease, OpenError, ReachedAddress};
 use crate::spool::Spool;
 
 /// Maximum time to wait at shutdown for the last changes to reach the disk.
@@ -26,6 +26,7 @@ pub(super) struct RestoredState {
     pub(super) canaries: BTreeMap<String, u64>,
     /// The same for each authorization endpoint.
     pub(super) login_endpoints: BTreeMap<String, u64>,
+    pub(super) reached: Vec<(String, ReachedAddress)>,
 }
 
 /// Opens the state directory. If the disk is broken, full or read-only, falls back to an in-memory
@@ -45,6 +46,7 @@ pub(super) fn open(
         lease: Lease::default(),
         canaries: BTreeMap::new(),
         login_endpoints: BTreeMap::new(),
+        reached: Vec::new(),
     };
     let Some(folder) = &config.state_dir else {
         tracing::warn!("running without a state directory; unsent results will be lost at exit");
@@ -61,6 +63,7 @@ pub(super) fn open(
             lease: state.lease,
             canaries: state.canaries,
             login_endpoints: state.login_endpoints,
+            reached: state.reached,
         }),
         Err(error) if error.is_storage_failure() => {
             tracing::error!(%error, "cannot use the state directory; probing continues, but unsent \
@@ -74,6 +77,7 @@ pub(super) fn open(
                 lease: state.lease,
                 canaries: state.canaries,
                 login_endpoints: state.login_endpoints,
+                reached: state.reached,
                 ..in_memory()
             })
         }
@@ -103,6 +107,8 @@ impl Core {
         self.stream.publish_claim(&self.spool);
         self.schedule
             .resume(items, lease, self.persistence.disk(), now());
+        self.reached
+            .retain(&self.schedule.items, self.persistence.disk());
         tracing::info!(
             monitors = self.schedule.items.len(),
             records = self.spool.len(),

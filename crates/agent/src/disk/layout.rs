@@ -14,6 +14,7 @@ use vault::Key;
 
 use super::checkpoint::Checkpoint;
 use super::overlay::OverlayFile;
+use super::reached::{self, ReachedAddress};
 use super::{migration, row, salvage, sent};
 use crate::spool::Lane;
 
@@ -116,6 +117,8 @@ pub(crate) struct State {
     /// When each canary last responded, in milliseconds since the Unix epoch.
     pub(crate) canaries: BTreeMap<String, u64>,
     pub(crate) login_endpoints: BTreeMap<String, u64>,
+    /// Each monitor ID with the address at which its server last responded.
+    pub(crate) reached: Vec<(String, ReachedAddress)>,
 }
 
 /// Opens the database in `folder` and reads its state. Replaces the file if it is corrupt.
@@ -292,17 +295,18 @@ fn read_metadata(read: &ReadTransaction, key: &Key) -> Result<State, redb::Error
         }
         items.push((name, opened.ok()));
     }
-    let times = |prefix: &str| {
-        let mut times = BTreeMap::new();
+    let with_prefix = |prefix: &str| {
+        let mut found = BTreeMap::new();
         for row in numbers.range(prefix..)? {
-            let (name, answered) = row?;
+            let (name, number) = row?;
             let Some(name) = name.value().strip_prefix(prefix) else {
                 break;
             };
-            times.insert(name.to_owned(), answered.value());
+            found.insert(name.to_owned(), number.value());
         }
-        Ok::<_, redb::StorageError>(times)
+        Ok::<_, redb::StorageError>(found)
     };
+    let reached = with_prefix(reached::PREFIX)?.into_iter();
     Ok(State {
         epoch: number(EPOCH)?,
         token: number(TOKEN)?,
@@ -312,7 +316,8 @@ fn read_metadata(read: &ReadTransaction, key: &Key) -> Result<State, redb::Error
             ends_ms: number(LEASE_ENDS)?,
             written_ms: number(LEASE_WRITTEN)?,
         },
-        canaries: times(CANARY)?,
-        login_endpoints: times(LOGIN_ENDPOINT)?,
+        canaries: with_prefix(CANARY)?,
+        login_endpoints: with_prefix(LOGIN_ENDPOINT)?,
+        reached: reached.filter_map(reached::parse).collect(),
     })
 }

@@ -94,3 +94,23 @@ fn a_lookup_counts_unless_the_canaries_are_slow_too() {
         assert_eq!(report.total_us / 1000, expected_ms, "{canaries_ms:?}");
     }
 }
+
+#[test]
+fn facts_have_the_failure_and_the_times_that_the_probe_measured() {
+    let mut report = report(failed("http_timeout_headers"), 2000, 8000);
+    report.summary = "the original".to_owned();
+    let lost = LostTime {
+        stalls: Vec::from([Duration::from_secs(3)..Duration::from_secs(10)]),
+        lookup: Some(Duration::from_secs(1)),
+    };
+    let facts = lost.remove_from(&mut report, &plan());
+
+    assert_eq!(report.outcome.as_str(), "inconclusive");
+    assert_eq!(
+        (facts.measured_us, facts.stalled_us, facts.lookup_us),
+        (10_000_000, 7_000_000, 2_000_000)
+    );
+    let raw = facts.raw_failure.unwrap();
+    assert_eq!(raw.reason(), rpc::v1::Reason::HttpTimeoutHeaders);
+    assert_eq!(raw.text, "the original");
+}

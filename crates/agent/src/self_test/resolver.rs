@@ -1,18 +1,15 @@
 //! Decides what the agent's DNS resolver means for the self-test.
 //!
-//! A slow resolver does not fail the self-test, unless it may be making probes fail.
+//! A slow resolver does not fail the self-test, but one that resolves no canary does.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use model::{Phase, Reason, Report};
+use model::{Reason, Report};
 
 use super::{Canary, RoundId, SelfTest};
 use crate::canary::Lookup;
-
-/// How long slow lookups fail the self-test after a failure that they could explain. It spans
-/// several probes, so that the agent's vote does not come and go with each.
-const STRICT_PERIOD: Duration = Duration::from_secs(300);
+use crate::lost_time::lookup_us;
 
 /// Returns whether a slow resolver could explain the failure of a probe.
 pub(crate) fn may_be_resolver_fault(report: &Report) -> bool {
@@ -20,13 +17,7 @@ pub(crate) fn may_be_resolver_fault(report: &Report) -> bool {
         // The reason for an authorization server does not say which phase failed.
         Some(Reason::DnsTimeout | Reason::DnsServfail | Reason::AuthServerDown) => true,
         // The lookup may have left too little time for a later phase.
-        Some(reason) if reason.is_timeout() => {
-            let lookups = report
-                .steps
-                .iter()
-                .filter_map(|step| step.phases_us.get(&Phase::Dns));
-            lookups.sum::<u64>() > report.total_us / 2
-        }
+        Some(reason) if reason.is_timeout() => lookup_us(report) > report.total_us / 2,
         Some(_) | None => false,
     }
 }
@@ -47,18 +38,11 @@ impl SelfTest {
 
     /// Records that a canary responded although its lookup was slow.
     pub(crate) fn handle_slow_answer(&mut self, id: RoundId, bit: usize, now: Instant) {
-        let is_ok = self.strict_until.is_none_or(|until| until <= now);
         if let Some(round) = self.rounds.iter_mut().find(|round| round.id == id) {
-            round.slow |= u64::from(is_ok) << bit;
+            round.slow |= 1 << bit;
             round.counted |= 1 << bit;
         }
-        self.handle_answer(id, bit, is_ok, now);
-    }
-
-    /// Makes slow lookups fail the self-test. Call it before a failure that they could explain is queued.
-    pub(crate) fn suspect_resolver(&mut self, now: Instant) {
-        self.strict_until = Some(now + STRICT_PERIOD);
-        self.discard_slow_answers(now);
+        self.handle_answer(id, bit, true, now);
     }
 
     /// Counts the canaries with a slow lookup as failed, and starts a round if there were any.
@@ -73,8 +57,20 @@ impl SelfTest {
     pub(crate) fn addresses(&self, bit: usize) -> Vec<IpAddr> {
         match self.canaries.get(bit).map(|canary| &canary.lookup) {
             Some(Lookup::Resolved(addresses, _)) => addresses.clone(),
-            Some(Lookup::Skipped | Lookup::Failed(_)) | None => Vec::new(),
+            Some(Lookup::Skipped | Lookup::Failed(_) | Lookup::TimedOut) | None => Vec::new(),
         }
+    }
+
+    /// Returns the mask of the canaries whose names should resolve. A name that this network always
+    /// blocks would make the resolver look slow.
+    pub(crate) fn resolvable(&self, now: Instant) -> u64 {
+        let mut mask = 0;
+        for (bit, canary) in self.canaries.iter().enumerate() {
+            let has_responded = canary.counts_until.is_some_and(|until| now < until);
+            mask |=
+                u64::from(has_responded || matches!(canary.lookup, Lookup::Resolved(..))) << bit;
+        }
+        mask
     }
 
     /// Returns the median time of the latest lookups, or `None` if no name resolved.
@@ -84,7 +80,7 @@ impl SelfTest {
             .iter()
             .filter_map(|canary| match canary.lookup {
                 Lookup::Resolved(_, took) => Some(took),
-                Lookup::Skipped | Lookup::Failed(_) => None,
+                Lookup::Skipped | Lookup::Failed(_) | Lookup::TimedOut => None,
             });
         let mut times = Vec::from_iter(times);
         times.sort_unstable();
@@ -94,7 +90,7 @@ impl SelfTest {
     /// Returns `true` if no canary's name resolves, including that of one which used to respond.
     pub(crate) fn is_dns_failing(&self) -> bool {
         let has_broken =
-            |it: &Canary| matches!(it.lookup, Lookup::Failed(_)) && it.counts_until.is_some();
+            |canary: &Canary| canary.lookup.has_failed() && canary.counts_until.is_some();
         self.canaries.iter().any(has_broken) && self.dns_time().is_none()
     }
 }

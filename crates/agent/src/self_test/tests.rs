@@ -26,6 +26,7 @@ fn failure(seq: u64, began: u64) -> Failure {
         lane: 3,
         seq,
         began: at(began),
+        may_be_resolver_fault: false,
     }
 }
 
@@ -291,4 +292,71 @@ fn dns_fails_only_if_no_name_resolves_and_one_used_to() {
     // The lookup of an earlier round times out after the resolver has recovered.
     test.handle_lookup(1, 1, Lookup::Failed(String::new()), now);
     assert!(!test.is_dns_failing());
+}
+
+#[test]
+fn slow_lookups_fail_only_the_attestation_of_a_failure_that_they_could_explain() {
+    let mut test = with_known_canaries();
+    let dns_failure = Failure {
+        may_be_resolver_fault: true,
+        ..failure(1, 0)
+    };
+    test.handle_failure(dns_failure, at(10));
+    test.handle_failure(failure(2, 0), at(10));
+    let id = test.poll_round(at(10)).unwrap();
+    for bit in 0..NAMES.len() {
+        test.handle_slow_answer(id, bit, at(1900));
+    }
+
+    assert_eq!(attested(&mut test), [(1, masks(0b1111, 0)), (2, ALL)]);
+    assert_eq!(test.last(), Some((at(10), ALL)));
+}
+
+#[test]
+fn check_that_timed_out_in_a_stall_is_neither_asked_nor_answered() {
+    let mut test = with_known_canaries();
+    let id = test.poll_round(at(0)).unwrap();
+    test.handle_answer(id, 0, true, at(10));
+    test.handle_answer(id, 1, false, at(10));
+    test.handle_stalled(id, 2, at(3000));
+    test.handle_stalls(|_| true, at(3000));
+    test.handle_timeout(at(3000));
+    let first = Some((at(0), masks(0b0011, 0b0001)));
+    assert_eq!(test.last(), first);
+
+    let id = test.poll_round(at(15_000)).unwrap();
+    test.handle_stalls(|_| true, at(18_000));
+    test.handle_timeout(at(18_000));
+    assert_eq!(test.last(), Some((at(15_000), Masks::default())));
+    assert_eq!(test.last_counted(), first);
+
+    // An error that is read after the stall still counts.
+    test.handle_answer(id, 0, false, at(18_001));
+    assert_eq!(test.last(), Some((at(15_000), masks(0b0001, 0))));
+}
+
+#[test]
+fn rounds_are_frequent_while_the_agent_is_offline() {
+    let mut test = with_known_canaries();
+    round(&mut test, 0, 100, 0b1111);
+    round(&mut test, 15_000, 15_100, 0b1111);
+    assert_eq!(test.poll_timeout(), Some(at(75_000)));
+
+    test.set_offline(true, at(20_000));
+    round(&mut test, 20_000, 20_100, 0b1111);
+    test.set_offline(true, at(21_000));
+    assert_eq!(test.poll_timeout(), Some(at(35_000)));
+
+    test.set_offline(false, at(22_000));
+    round(&mut test, 35_000, 35_100, 0b1111);
+    assert_eq!(test.poll_timeout(), Some(at(95_000)));
+}
+
+#[test]
+fn name_that_has_never_resolved_does_not_measure_the_resolver() {
+    let mut test = self_test(&[("a:1", Duration::ZERO)]);
+    test.handle_lookup(1, 0, Lookup::TimedOut, at(0));
+    test.handle_lookup(1, 1, Lookup::TimedOut, at(0));
+    test.handle_lookup(1, 2, Lookup::Resolved(Vec::new(), Duration::ZERO), at(0));
+    assert_eq!(test.resolvable(at(0)), 0b0101);
 }

@@ -224,7 +224,7 @@ impl Dialer {
         self.check_destination(endpoint, origin, &addresses)?;
         watch(Progress::Phase(Phase::Connect));
         let connected = connect::race(&addresses, endpoint.hop().1).await;
-        connected.map_err(|error| attribute_to_hop(endpoint, error))
+        connected.map_err(|failures| attribute_to_hop(endpoint, failures.explain()))
     }
 
     /// Applies as much of the address policy as is possible without resolving the server's name.

@@ -5,7 +5,6 @@ use crate::link::LinkEvent;
 use crate::probe_pool::{CONFIRMATION_RESERVE, MAX_OVERLAPPING};
 use rpc::internal::v1::record::Kind;
 use std::io::{Read as _, Write as _};
-use std::time::Duration;
 
 /// A response size above the allowance that each probe has outside the shared budget.
 const LARGE_RESPONSE_BYTES: usize = 1 << 20;
@@ -56,6 +55,7 @@ async fn confirmation_runs_immediately_and_is_spooled_with_an_attestation() {
     assert_eq!((outcome.slot, outcome.confirmed_calls), (0, true));
     assert_eq!(outcome.reason(), v1::Reason::TcpRefused);
     assert_eq!(outcome.depth(), v1::Step::Discover);
+    assert_eq!(outcome.host.as_ref().unwrap().measured_us, outcome.total_us);
     assert_eq!(
         (attestation.of_seq, &attestation.monitor_id[..]),
         (0, "docs")
@@ -65,6 +65,38 @@ async fn confirmation_runs_immediately_and_is_spooled_with_an_attestation() {
         (0, 0)
     );
     assert!(core.windows.recorder.poll_timeout().is_none() && core.probes.is_empty());
+}
+
+#[tokio::test]
+async fn raw_failure_is_attested_like_a_failure() {
+    let mut core = core_with_limit(1);
+    schedule(&mut core, &closed(), &["docs"]);
+    core.start("docs", 1);
+    let mut done = core.probes.join_next().await.unwrap().result.unwrap();
+
+    // The process stalled for the whole of a probe that timed out.
+    let second = Duration::from_secs(1);
+    done.started = now() - second;
+    done.ended = now();
+    core.health
+        .stalls
+        .handle_wait(done.started, true, done.started);
+    done.report.outcome = Outcome::Failed(model::Failure {
+        step: model::Step::Discover,
+        phase: model::Phase::Connect,
+        reason: model::Reason::TcpTimeout,
+    });
+    done.report.total_us = record::micros(second);
+    core.record_result(done);
+    core.handle_time();
+
+    let records = spooled(&core);
+    let [Kind::Outcome(outcome), Kind::Attestation(_)] = &records[..] else {
+        panic!("{records:?}");
+    };
+    assert_eq!(outcome.reason(), v1::Reason::ProberInternal);
+    let raw = outcome.host.clone().unwrap().raw_failure.unwrap();
+    assert_eq!(raw.reason(), v1::Reason::TcpTimeout);
 }
 
 /// A slot that becomes due during a confirmation still runs, and is recorded separately.
