@@ -34,21 +34,30 @@ const RECONNECT_TIME: Ms = 2 * MINUTE;
 /// How long a warning about loss outlasts the measurements, which may never resume.
 const UNMEASURED_TIMEOUT: Ms = 10 * MINUTE;
 
+/// A fault of an agent that has its own warning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trouble {
+pub enum Trouble {
+    /// The coordinator receives nothing.
     Silence,
+    /// Pings between agents are lost.
     Loss,
+    /// The resolver is slow or fails.
     Dns,
+    /// The disk has failed.
     Disk,
+    /// The proxy for probes fails.
     Proxy,
+    /// The host has no route to a server.
     Route,
+    /// The process repeatedly does not run.
     Stalls,
     /// Copies run, or have caused a lock.
     Identity,
 }
 
 impl Trouble {
-    const ALL: [Self; 8] = [
+    /// Every kind of fault.
+    pub const ALL: [Self; 8] = [
         Self::Silence,
         Self::Loss,
         Self::Dns,

@@ -26,7 +26,7 @@ mod unseen;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::addresses::BlockedAddress;
-    pub use crate::agents::{Hosts, PeerPath};
+    pub use crate::agents::{Hosts, PeerPath, Trouble};
     pub use crate::burns::SloAlerts;
     pub use crate::detectors::*;
     pub use crate::facts::{Diagnosis, Facts, MonitorState};

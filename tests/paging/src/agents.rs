@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 use mcp::{ClientInfo, Command, Head, Plan, Sequence};
-use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
+use model::{CheckId, Class, Failure, Outcome, Phase, Reason, Step};
 use verdict::{Ask, Seen};
 
 use crate::history::Target;
-use crate::truth::PROBE_TIMEOUT;
+use crate::truth::{Obstacle, PROBE_TIMEOUT};
 use crate::{Ms, SECOND};
 
 /// The tool that every monitor calls.
@@ -125,6 +125,48 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         retry_after,
         ..Seen::default()
     }
+}
+
+/// Replaces the result of a probe that meets an obstacle before it meets the server's fault.
+pub(crate) fn obstruct(seen: &mut Seen, obstacle: Obstacle) {
+    let refusal = |step, reason| {
+        Outcome::Failed(Failure {
+            step,
+            phase: Phase::Wait,
+            reason,
+        })
+    };
+    let degraded = |check| Outcome::Degraded {
+        checks: vec![check],
+    };
+    let is_ok = seen.outcome == Outcome::Ok;
+    let is_admitted = is_ok || seen.tool.is_some();
+    let is_connected = seen.outcome.reason().map(Reason::class) != Some(Class::Network);
+
+    let (outcome, tool) = match obstacle {
+        Obstacle::EndedLogin | Obstacle::RejectedCredential if is_admitted => {
+            (refusal(Step::Initialize, Reason::AuthTokenRejected), None)
+        }
+        Obstacle::CallQuota if is_admitted && seen.confirms != Some(false) => {
+            (refusal(Step::ToolsCall, Reason::RateLimited), Some(TOOL))
+        }
+        Obstacle::RequestQuota if is_connected => {
+            (refusal(Step::Initialize, Reason::RateLimited), None)
+        }
+        Obstacle::Warning if is_ok => (degraded(CheckId::EraAnswered), None),
+        Obstacle::IgnoredWarning if is_ok => (degraded(CheckId::NetCertExpiry), None),
+        Obstacle::EndedLogin
+        | Obstacle::RejectedCredential
+        | Obstacle::CallQuota
+        | Obstacle::RequestQuota
+        | Obstacle::Warning
+        | Obstacle::IgnoredWarning => return,
+    };
+    let is_limited = outcome.reason() == Some(Reason::RateLimited);
+    seen.retry_after = is_limited.then_some(3600 * SECOND);
+    seen.took = RESPONSE_TIME;
+    seen.outcome = outcome;
+    seen.tool = tool.map(str::to_owned);
 }
 
 pub(crate) const fn has_failed(seen: &Seen) -> bool {

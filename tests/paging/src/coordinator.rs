@@ -20,7 +20,7 @@ use incident::internal::{Author, Engine};
 use notify::Attempt;
 use notify::outbox::{Dispatch, Table};
 use resource::ResourceSet;
-use verdict::Seen;
+use verdict::{Seen, SelfTest};
 
 use crate::destinations::{Monitors, named_monitors};
 use crate::oracle::Silence;
@@ -49,6 +49,8 @@ pub(crate) struct Upload {
     /// The number of the tool list, if the probe got one.
     pub(crate) tool_list: Option<u32>,
     pub(crate) seen: Seen,
+    /// The self-test that follows if the probe has failed.
+    pub(crate) self_test: SelfTest,
 }
 
 pub(crate) struct Coordinator {
@@ -168,6 +170,10 @@ impl Coordinator {
         self.verdicts.handle_hello(agent, now);
     }
 
+    pub(crate) fn quarantine(&mut self, agent: usize, now: Ms) {
+        self.verdicts.quarantine(agent, now);
+    }
+
     pub(crate) fn handle_held(&mut self, monitor: usize, agent: usize, is_limited: bool, now: Ms) {
         self.verdicts.handle_held(monitor, agent, is_limited, now);
     }
@@ -184,18 +190,18 @@ impl Coordinator {
         upload: Upload,
         now: Ms,
     ) {
-        let seen = upload.seen;
+        let seen = &upload.seen;
         if !upload.is_extra {
-            self.slo.handle_result(monitor, agent, &seen, now);
+            self.slo.handle_result(monitor, agent, seen, now);
         }
-        self.gates[monitor].handle_result(agent, &seen, now);
+        self.gates[monitor].handle_result(agent, seen, now);
         self.page.handle_result(now);
         if upload.generation == truth.monitors[monitor].generation {
             if let Some(list) = upload.tool_list {
                 let latest = self.tool_lists.entry(monitor).or_default();
                 *latest = (seen.began, list).max(*latest);
             }
-            self.verdicts.handle_result(monitor, agent, seen, now);
+            self.verdicts.handle_result(monitor, agent, upload, now);
         }
     }
 

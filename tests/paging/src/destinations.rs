@@ -107,6 +107,8 @@ fn text(value: &Value) -> &str {
 pub(crate) struct Alert {
     key: String,
     pub(crate) content: Content,
+    /// The later messages, which notify nobody.
+    pub(crate) updates: Vec<Content>,
     pub(crate) opened_at: Ms,
     /// When the alert last notified a person.
     pub(crate) notified_at: Ms,
@@ -217,6 +219,7 @@ impl Service {
         self.alerts.push(Alert {
             key: key.to_owned(),
             content,
+            updates: Vec::new(),
             opened_at: now,
             notified_at: now,
             is_acknowledged: false,
@@ -246,7 +249,10 @@ impl Service {
                     ..Content::new(text(&payload["summary"]), facts)
                 };
                 match self.find(key) {
-                    Some(alert) => alert.content.include(&content),
+                    Some(alert) => {
+                        alert.content.include(&content);
+                        alert.updates.push(content);
+                    }
                     None => self.open(key, content, Ms::MAX, now),
                 }
             }

@@ -5,14 +5,19 @@
 //! real requests, gate decisions and status page. The oracle compares these with the injected
 //! truth. `docs/design/paging-simulation.md` describes the method.
 //!
-//! Only `coordinator` and `agents` use Parallax's crates. The oracle shares no code with them.
+//! A [`Table`] plays each fault beside each distraction in the same world, and compares the result
+//! with that of the fault alone.
+//!
+//! The oracle shares no code with Parallax's crates.
 
 mod agents;
 mod coordinator;
 mod destinations;
 mod generate;
 mod history;
+mod hosts;
 mod oracle;
+mod pairs;
 mod public;
 mod shrink;
 #[cfg(test)]
@@ -25,6 +30,7 @@ pub use history::{
     Channel, Destination, History, Login, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
 };
 pub use oracle::{Promise, Violation};
+pub use pairs::{Finding, Pair, Table};
 pub use shrink::shrink;
 pub use world::{Report, digest, run, trace};
 

@@ -2,6 +2,9 @@
 //!
 //! Usage: `simulate-paging [--digests] COUNT [FIRST_SEED]`. With a count of 1, it also prints the trace.
 //! `--digests` prints only a hash of each history's output, which a refactoring must not change.
+//!
+//! `simulate-paging --pairs TEXT` plays the pairs whose names contain `TEXT`, and prints those that fail.
+//! If only one matches, it also prints its trace.
 
 #![expect(
     clippy::print_stdout,
@@ -12,7 +15,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use paging_simulation::{digest, generate, run, shrink, trace};
+use paging_simulation::{Finding, Pair, Table, digest, generate, run, shrink, trace};
 
 /// Number of histories that are shrunk for each kind of violation.
 const EXAMPLES: u64 = 3;
@@ -21,13 +24,16 @@ const HISTORIES_PER_FAILURE: u64 = 200;
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1).peekable();
+    if arguments.next_if_eq("--pairs").is_some() {
+        return check_pairs(&arguments.next().unwrap_or_default());
+    }
     let wants_digests = arguments.next_if_eq("--digests").is_some();
     let arguments = arguments.map(|text| text.parse::<u64>());
     let (count, first) = match arguments.collect::<Result<Vec<_>, _>>().as_deref() {
         Ok(&[count]) => (count, 0),
         Ok(&[count, first]) => (count, first),
         Ok(_) | Err(_) => {
-            eprintln!("usage: simulate-paging [--digests] COUNT [FIRST_SEED], with whole numbers");
+            eprintln!("usage: simulate-paging [--digests] COUNT [FIRST_SEED], or --pairs [TEXT]");
             return ExitCode::from(2);
         }
     };
@@ -39,6 +45,30 @@ fn main() -> ExitCode {
         println!("{seed} {:016x}", digest(&generate(seed)));
     }
     ExitCode::SUCCESS
+}
+
+fn check_pairs(text: &str) -> ExitCode {
+    let mut pairs = Pair::all();
+    pairs.retain(|pair| pair.to_string().contains(text));
+    if let [only] = &pairs[..] {
+        println!("{}", only.trace().join("\n"));
+    }
+
+    let mut table = Table::default();
+    let (mut failures, mut surprises) = (0, 0);
+    for pair in &pairs {
+        let finding = table.check(pair);
+        if finding != Finding::Holds {
+            println!("{pair}: {finding}");
+        }
+        failures += usize::from(finding != Finding::Holds);
+        surprises += usize::from(finding.is_surprise());
+    }
+    println!(
+        "{failures} of {} pairs do not hold, {surprises} of them unexpectedly",
+        pairs.len()
+    );
+    ExitCode::from(u8::from(surprises > 0))
 }
 
 fn check(first: u64, count: u64) -> ExitCode {

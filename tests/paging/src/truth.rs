@@ -1,6 +1,7 @@
 //! What is really the case: the targets, the agents, and what people have configured.
 
 use crate::history::{Channel, Destination, Login, Route, Setup, Target};
+use crate::hosts::{Breakage, Host};
 use crate::{MINUTE, Ms, SECOND, START};
 
 /// How long an incident stays unacknowledged before a team's route escalates it.
@@ -31,6 +32,23 @@ pub(crate) const ISSUER: &str = "login.example.net";
 /// The prefix of every monitor's name, which its index follows.
 pub(crate) const MONITOR_PREFIX: &str = "srv";
 
+/// What a monitor meets at a server that works.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Obstacle {
+    /// The person's login that the monitor uses has ended.
+    EndedLogin,
+    /// The server rejects the monitor's key.
+    RejectedCredential,
+    /// The monitor has used its quota of tool calls.
+    CallQuota,
+    /// A gateway rejects all of the monitor's requests, because it has used its quota.
+    RequestQuota,
+    /// Legacy clients fail, which warns.
+    Warning,
+    /// The certificate expires soon, and the monitor ignores that warning.
+    IgnoredWarning,
+}
+
 /// A server and its monitor.
 #[derive(Debug)]
 pub(crate) struct Monitor {
@@ -39,6 +57,11 @@ pub(crate) struct Monitor {
     pub(crate) team: Route,
     /// The present behaviour, which is never [`Target::Flapping`].
     pub(crate) target: Target,
+    /// How a stopped server fails, unless it refuses connections.
+    pub(crate) breakage: Option<Breakage>,
+    pub(crate) obstacle: Option<Obstacle>,
+    /// How long failures must last for an outage.
+    pub(crate) span: Ms,
     /// How often a description has changed, which numbers the tool lists. The pinned one is 0.
     pub(crate) rewordings: u32,
     pub(crate) login: Login,
@@ -112,6 +135,9 @@ pub(crate) struct Truth {
     pub(crate) setup: Setup,
     pub(crate) monitors: Vec<Monitor>,
     pub(crate) agents: Vec<Link>,
+    pub(crate) hosts: [Host; 4],
+    /// Whether all monitors watch one host.
+    pub(crate) shares_host: bool,
     /// How long the running coordinator has been without each agent.
     pub(crate) absences: [Ms; 4],
     /// Whether any server has been set to flap.
@@ -137,6 +163,9 @@ impl Truth {
                 (0, login) | (_, login @ Login::Checked) => login,
                 _ => Login::None,
             },
+            breakage: None,
+            obstacle: None,
+            span: verdict::evaluator::SPAN,
             issuer_down_since: None,
             rewordings: 0,
             is_blocked: false,
@@ -175,6 +204,8 @@ impl Truth {
             setup,
             monitors: (0..setup.monitors).map(monitor).collect(),
             agents: vec![Link::Connected; setup.agents],
+            hosts: Default::default(),
+            shares_host: false,
             absences: [0; 4],
             has_flapped: false,
             retry_after: MINUTE,

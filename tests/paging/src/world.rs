@@ -3,6 +3,7 @@
 mod probes;
 mod releases;
 mod steps;
+mod story;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -17,6 +18,7 @@ use crate::oracle::{Oracle, Violation};
 use crate::truth::{Link, Truth};
 use crate::{MINUTE, Ms, SECOND, START};
 use probes::Prober;
+pub(crate) use story::{Account, Act, Message, tell};
 
 /// How often the coordinator scans for problems and the oracle checks its deadlines.
 const TICK: Ms = 5 * SECOND;
@@ -105,6 +107,8 @@ struct World {
     services: Vec<Service>,
     coordinator: Coordinator,
     oracle: Oracle,
+    /// What people were told in a story. The oracle checks only histories, which have none.
+    account: Option<Account>,
 }
 
 /// Plays a history. After its steps, nothing changes for a while, and then everything is repaired.
@@ -156,6 +160,7 @@ impl World {
             services: destinations.map(Service::new).collect(),
             coordinator: Coordinator::new(&truth, log, START),
             oracle: Oracle::new(&truth),
+            account: None,
             truth,
         };
         world.schedule(TICK, Event::Tick);
@@ -240,6 +245,7 @@ impl World {
 
     fn handle(&mut self, event: Event) -> Result<(), Violation> {
         match event {
+            Event::Tick if self.account.is_some() => self.tick_story(),
             Event::Tick => {
                 self.schedule(TICK, Event::Tick);
                 self.truth.count_absences(TICK);
@@ -315,6 +321,10 @@ impl World {
         }
         for (duration, finished) in attempts {
             self.schedule(duration, Event::Attempt(Box::new(finished)));
+        }
+        if let Some(account) = &mut self.account {
+            account.read(&mut self.services, self.now);
+            return Ok(());
         }
         self.oracle.check(&self.truth, &mut self.services, self.now)
     }

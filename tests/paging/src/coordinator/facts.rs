@@ -8,11 +8,13 @@ use api_types::incidents::IncidentDeploy;
 use assessment::internal::{Access, Credential, access};
 use incident::MonitorInfo;
 use incident::internal::Known;
+use model::MonitorOptions;
+use model::monitor::WarningKind;
 use verdict::Transition;
 
 use super::resources;
 use super::verdicts::{self, AGENTS, Verdicts};
-use crate::truth::{ISSUER, MONITOR_PREFIX, Monitor, Truth};
+use crate::truth::{ISSUER, MONITOR_PREFIX, Monitor, Obstacle, Truth};
 use crate::{Login, MINUTE, Ms};
 
 /// The truth and the verdicts at one time.
@@ -33,9 +35,10 @@ fn index_of(monitor: &str) -> usize {
 
 pub(super) fn monitor_info(truth: &Truth, index: usize) -> MonitorInfo {
     let monitor = &truth.monitors[index];
+    let host = if truth.shares_host { 0 } else { index };
     MonitorInfo {
         labels: resources::labels(monitor.team),
-        server: format!("host{index}.example.com:443"),
+        server: format!("host{host}.example.com:443"),
         hosting: verdicts::hosting(truth, index),
         generation: monitor.generation,
         ..MonitorInfo::default()
@@ -81,6 +84,14 @@ impl Facts<()> for Moment<'_> {
     fn location(&self, agent: &str) -> Option<(String, String)> {
         let known = AGENTS.iter().find(|it| it.0 == agent)?;
         Some((known.1.to_owned(), known.2.to_owned()))
+    }
+
+    fn options(&self, name: &str) -> MonitorOptions {
+        let mut options = MonitorOptions::default();
+        if self.0.monitors[index_of(name)].obstacle == Some(Obstacle::IgnoredWarning) {
+            options.ignore_warnings.insert(WarningKind::Certificate);
+        }
+        options
     }
 
     async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
@@ -132,6 +143,12 @@ pub(super) fn credential(monitor: &Monitor, now: Ms) -> Credential {
             since,
             detail: None,
         },
+        _ if monitor.obstacle == Some(Obstacle::EndedLogin) => Credential::LoginEnded {
+            detail: "invalid_grant".to_owned(),
+            url: None,
+            is_revoked: true,
+        },
+        _ if monitor.obstacle == Some(Obstacle::RejectedCredential) => Credential::Stored,
         _ if monitor.login == Login::Tokens => Credential::Renewable,
         _ => Credential::Absent,
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::deploys::DeployKind;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
+use api_types::internal::{Availability, Outage};
 use incident::internal::Author;
 use incident::{Manual, Note};
 
@@ -74,6 +75,11 @@ impl Coordinator {
             .insert(index, id.expect("there are few incidents"));
     }
 
+    /// Lets the status page notice the times without results, and renders nothing.
+    pub(crate) fn track_gaps(&mut self, now: Ms) {
+        self.page.track_gaps(now);
+    }
+
     /// Returns the status page if it has changed.
     pub(crate) fn poll_page(&mut self, now: Ms) -> Option<PublicPage> {
         let page = self.page.tick(&self.verdicts, now)?;
@@ -90,6 +96,10 @@ impl Coordinator {
 
     pub(crate) fn passes_slo_check(&self, truth: &Truth, now: Ms) -> bool {
         self.slo.is_current(truth, &self.verdicts, now)
+    }
+
+    pub(crate) fn report(&self, monitor: &str, now: Ms) -> (Vec<Outage>, Availability) {
+        self.page.report(monitor, now)
     }
 
     pub(crate) fn figures(&self, now: Ms) -> (Vec<Uptime>, Option<SloFigures>) {

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::Incident;
+use api_types::internal::{Availability, Outage};
 use resource::{ComponentSpec, StatusPageSpec};
 use status_page::Page;
-use status_page::internal::{Gaps, Logs, Members, View};
+use status_page::internal::{Gaps, Logs, Members, Timeline, View};
 use verdict::Transition;
 use verdict::internal::AccessHistory;
 
@@ -113,9 +114,13 @@ impl StatusPage {
         }
     }
 
+    pub(super) fn track_gaps(&mut self, now: Ms) {
+        self.gaps.handle_tick(self.last_result, now);
+    }
+
     /// Returns the published documents if they have changed.
     pub(super) fn tick(&mut self, verdicts: &Verdicts, now: Ms) -> Option<PublicPage> {
-        self.gaps.handle_tick(self.last_result, now);
+        self.track_gaps(now);
         let age = now - self.changed_at;
         if age > 5 * SECOND && !(SETTLE_TIME - 5 * SECOND..SETTLE_TIME).contains(&age) {
             return None;
@@ -136,6 +141,13 @@ impl StatusPage {
         page.updated = updated;
         let feed = status_page::feed(&page).expect("a page has a feed");
         Some(PublicPage::read(&status_page::summary_json(&page), &feed))
+    }
+
+    /// Returns the full and partial outages that a monitor's report lists, and its figures.
+    pub(super) fn report(&self, monitor: &str, now: Ms) -> (Vec<Outage>, Availability) {
+        let timeline = Timeline::new(&self.logs[monitor], &self.gaps, now);
+        let period = START..now;
+        (timeline.outages(&period), timeline.availability(&period))
     }
 
     /// Returns the durations from which the page calculates each component's uptime.

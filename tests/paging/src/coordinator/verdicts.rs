@@ -8,10 +8,11 @@ use verdict::internal::{
     AddressReport, ProbeResult, Timing, handle_result, handle_slow_probe, overdue_evidence,
     restore_agent, unserved_since,
 };
-use verdict::{Ask, Attested, Call, Evaluator, Mesh, Policy, Seen, SelfTest, Transition, Witness};
+use verdict::{Ask, Call, Evaluator, Mesh, Policy, Seen, Transition, Witness};
 
+use super::Upload;
 use crate::agents::{TOOL, has_failed, status};
-use crate::truth::{Link, PROBE_TIMEOUT, Truth};
+use crate::truth::{Link, Obstacle, PROBE_TIMEOUT, Truth};
 use crate::{Ms, SECOND};
 
 /// The name, region and provider of each agent.
@@ -24,17 +25,6 @@ pub(super) const AGENTS: [(&str, &str, &str); 4] = [
 
 const AGENT_HEARTBEAT: Ms = 15 * SECOND;
 const SILENCE_TIMEOUT: Ms = 47 * SECOND;
-
-/// The agents' own networks always work.
-const SELF_TEST: SelfTest = SelfTest {
-    asked: 0b111,
-    answered: 0b111,
-    peers: 0,
-    peers_ok: 0,
-    others: 0,
-    others_ok: 0,
-    lag: 0,
-};
 
 /// What the coordinator asks of a monitor's agents.
 #[derive(Debug)]
@@ -51,7 +41,7 @@ struct Entry {
     generation: u64,
     is_paused: bool,
     /// The results of this generation, each with its agent and its arrival.
-    evidence: Vec<(usize, Seen, Ms)>,
+    evidence: Vec<(usize, Upload, Ms)>,
     /// Newest first.
     transitions: Vec<Transition>,
 }
@@ -75,12 +65,18 @@ pub(super) fn hosting(truth: &Truth, index: usize) -> String {
 }
 
 fn policy(truth: &Truth, index: usize) -> Policy {
+    let monitor = &truth.monitors[index];
     let call = Call {
         tool: TOOL.to_owned(),
         is_repeatable: true,
     };
     Policy {
         calls: vec![call],
+        span: monitor.span,
+        holds_credential: matches!(
+            monitor.obstacle,
+            Some(Obstacle::EndedLogin | Obstacle::RejectedCredential)
+        ),
         hosting: hosting(truth, index),
         ..Policy::new(truth.interval(), PROBE_TIMEOUT)
     }
@@ -123,7 +119,8 @@ impl Verdicts {
             evaluator.assign(panel(truth, index), now);
             evaluator.handle_maintenance(monitor.in_maintenance, now);
             evaluator.begin_replay();
-            for (agent, seen, at) in &entry.evidence {
+            for (agent, upload, at) in &entry.evidence {
+                let seen = &upload.seen;
                 let agent = AGENTS[*agent].0;
                 handle_result(
                     &mut evaluator,
@@ -132,7 +129,8 @@ impl Verdicts {
                     *at,
                 );
                 if has_failed(seen) {
-                    evaluator.handle_attestation(agent, seen.seq, Attested::Full, &self.mesh, *at);
+                    let attested = self.mesh.examine(agent, &upload.self_test);
+                    evaluator.handle_attestation(agent, seen.seq, attested, &self.mesh, *at);
                 }
             }
             evaluator.end_replay(&entry.transitions, now);
@@ -206,6 +204,10 @@ impl Verdicts {
         self.heard_at[agent] = Some(now);
     }
 
+    pub(super) fn quarantine(&mut self, agent: usize, now: Ms) {
+        self.mesh.handle_quarantine(AGENTS[agent].0, true, now);
+    }
+
     pub(super) fn handle_held(&mut self, index: usize, agent: usize, is_limited: bool, now: Ms) {
         self.evaluate(index, |evaluator, mesh| {
             evaluator.handle_held(AGENTS[agent].0, is_limited, now, mesh, now);
@@ -218,24 +220,28 @@ impl Verdicts {
         });
     }
 
-    pub(super) fn handle_result(&mut self, index: usize, agent: usize, seen: Seen, now: Ms) {
-        let name = AGENTS[agent].0;
+    pub(super) fn handle_result(&mut self, index: usize, agent: usize, upload: Upload, now: Ms) {
+        let (name, seen) = (AGENTS[agent].0, &upload.seen);
         self.evaluate(index, |evaluator, mesh| {
-            handle_result(evaluator, mesh, result(name, &seen, false), now);
-            if has_failed(&seen) {
-                let attested = mesh.attest(name, &SELF_TEST, now);
+            handle_result(evaluator, mesh, result(name, seen, false), now);
+            if has_failed(seen) {
+                let attested = if evaluator.awaits(name, seen.seq) {
+                    mesh.attest(name, &upload.self_test, now)
+                } else {
+                    mesh.examine(name, &upload.self_test)
+                };
                 evaluator.handle_attestation(name, seen.seq, attested, mesh, now);
             }
         });
-        self.entries[index].evidence.push((agent, seen, now));
+        self.entries[index].evidence.push((agent, upload, now));
     }
 
     /// Applies the agents' heartbeats, and evaluates every monitor if an agent's health changed.
     pub(super) fn tick(&mut self, truth: &Truth, now: Ms) {
         for (agent, link) in truth.agents.iter().enumerate() {
             if *link == Link::Connected && now.is_multiple_of(AGENT_HEARTBEAT) {
-                self.mesh
-                    .handle_heartbeat(AGENTS[agent].0, now, SELF_TEST, now);
+                let test = truth.hosts[agent].self_test(truth.agents.len(), now);
+                self.mesh.handle_heartbeat(AGENTS[agent].0, now, test, now);
                 self.heard_at[agent] = Some(now);
             }
         }
@@ -285,7 +291,7 @@ impl Verdicts {
         self.entries[index]
             .evidence
             .iter()
-            .map(|(agent, seen, _)| (AGENTS[*agent].0, seen))
+            .map(|(agent, upload, _)| (AGENTS[*agent].0, &upload.seen))
     }
 
     /// Returns the number of a monitor's independent witnesses, and its quorum.

@@ -1,10 +1,12 @@
 //! The agents: their probes, their pauses, and the results that they buffer.
 
-use verdict::{Ask, Seen};
+use model::{Outcome, Reason};
+use verdict::{Ask, Seen, SelfTest};
 
 use super::{Event, World};
 use crate::coordinator::{Request, Upload};
 use crate::history::{Login, Target};
+use crate::hosts::{self, Trouble};
 use crate::truth::{Link, MAX_PROBE_GAP};
 use crate::{Ms, SECOND, agents};
 
@@ -13,6 +15,9 @@ const NETWORK_DELAY: Ms = 50;
 
 /// How long a probe runs before its agent reports that it is slow.
 const SLOW_AFTER: Ms = 3 * SECOND;
+
+/// How long each of two processes with one identity keeps the connection.
+const COPY_TURN: Ms = 20 * SECOND;
 
 /// One agent's state for one monitor.
 #[derive(Debug, Clone, Default)]
@@ -54,6 +59,9 @@ impl World {
             .handle_slot(&self.truth, monitor, agent, self.now);
         self.schedule(interval, Event::Slot(monitor, agent));
         self.start_probe(monitor, agent, None, false);
+        if self.truth.hosts[agent].has(Trouble::Copied) {
+            self.start_copy(monitor, agent, None);
+        }
     }
 
     pub(super) fn start_probe(
@@ -72,6 +80,11 @@ impl World {
         if link == Link::Stopped || !server.is_probed() || is_busy {
             return;
         }
+        // Each process takes the connection from the other in turns.
+        let has_copy_link = (now / COPY_TURN).is_multiple_of(2);
+        if ask.is_some() && has_copy_link && self.truth.hosts[agent].has(Trouble::Copied) {
+            return self.start_copy(monitor, agent, ask);
+        }
         let is_overdue = ask.is_none() && prober.next_slot > prober.probed_at + MAX_PROBE_GAP;
         if now < prober.limited_until.max(prober.told_until) && !is_overdue {
             if ask.is_none() && link == Link::Connected {
@@ -83,7 +96,8 @@ impl World {
         }
         let generation = server.generation;
         let list = server.rewordings * u32::from(server.target == Target::Reworded);
-        let seen = self.probe(monitor, agent, ask, is_extra);
+        let mut seen = self.probe(monitor, agent, ask, is_extra);
+        self.disturb(&mut seen, monitor, agent);
         let (prober, took) = (&mut self.probers[monitor][agent], seen.took);
         if ask.is_none() {
             (prober.probed_at, prober.busy_until) = (now, now + took);
@@ -95,6 +109,7 @@ impl World {
             generation,
             tool_list: seen.outcome.reason().is_none().then_some(list),
             is_extra,
+            self_test: self.self_test(agent, &seen),
             seen,
         };
         let result = Event::Result(monitor, agent, Box::new(upload));
@@ -116,6 +131,7 @@ impl World {
         } else {
             target
         };
+        let target = self.truth.hosts[agent].sees(target, server.breakage);
         let mut seen = agents::probe(target, agent, ask, self.rng.u8(..100), now);
         seen.seq = self.sequence;
         server
@@ -153,6 +169,39 @@ impl World {
             server.answered_at = now;
         }
         seen
+    }
+
+    /// Applies what the agent's host and the monitor's obstacle do to a probe.
+    fn disturb(&mut self, seen: &mut Seen, monitor: usize, agent: usize) {
+        let (server, host) = (&self.truth.monitors[monitor], self.truth.hosts[agent]);
+        if let Some(obstacle) = server.obstacle {
+            agents::obstruct(seen, obstacle);
+        }
+
+        // The histories have no trouble, and must keep their random numbers.
+        let roll = host.trouble.map_or(0, |_| self.rng.u8(..100));
+        if host.disturb(seen, server.breakage, roll).is_some() {
+            let reason = Reason::ProberInternal;
+            seen.outcome = Outcome::Inconclusive { reason };
+        }
+    }
+
+    fn self_test(&self, agent: usize, seen: &Seen) -> SelfTest {
+        self.truth.hosts[agent].self_test(self.truth.agents.len(), seen.began + seen.took)
+    }
+
+    fn start_copy(&mut self, monitor: usize, agent: usize, ask: Option<&Ask>) {
+        let mut seen = hosts::probe_of_copy(ask, self.now);
+        seen.seq = self.sequence;
+        let delay = seen.took + NETWORK_DELAY;
+        let upload = Upload {
+            generation: self.truth.monitors[monitor].generation,
+            tool_list: None,
+            is_extra: false,
+            self_test: self.self_test(agent, &seen),
+            seen,
+        };
+        self.schedule(delay, Event::Result(monitor, agent, Box::new(upload)));
     }
 
     pub(super) fn report_slow(&mut self, monitor: usize, agent: usize, began: Ms) {

@@ -25,7 +25,7 @@ impl World {
         self.settle()
     }
 
-    fn change(&mut self, step: Step) -> Result<(), Violation> {
+    pub(super) fn change(&mut self, step: Step) -> Result<(), Violation> {
         let agents = self.truth.agents.len();
         match step {
             Step::Set(monitor, target) => self.set_target(monitor, target),
