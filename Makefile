@@ -348,7 +348,7 @@ test-unity:
 generate: build tools
 	PARALLAX_ACCEPT_CONFIGURATION=1 PARALLAX_ACCEPT_OPENAPI=1 PARALLAX_ACCEPT_METRICS=1 PARALLAX_ACCEPT_MESSAGES=1 \
 	  $(cargo) nextest run --locked $(ALL) --cargo-profile $(PROFILE) --test-threads 1 \
-	  -E 'test(/^(reference|api::openapi|metrics::reference|tests::stories::catalogue)::/)'
+	  -E 'test(/^(reference|api::openapi|metrics::reference|tests::stories::catalogue)::/) or test(/^pairs::tests::the_manual_/)'
 	$(cargo) run --locked --profile $(PROFILE) --package generate-dashboards
 
 # Records the reports of real probes, then renders them.

@@ -106,6 +106,7 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
                 agent,
                 seen: &seen,
                 http_status: None,
+                host: verdict::internal::HostFacts::default(),
                 addresses: AddressReport::default(),
                 timing: Some(Timing {
                     round_trip_us,

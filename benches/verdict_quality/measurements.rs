@@ -43,6 +43,7 @@ pub(crate) fn result<'a>(
         agent,
         seen,
         http_status: seen.outcome.reason().and_then(http_status),
+        host: verdict::internal::HostFacts::default(),
         addresses: AddressReport {
             address,
             ..AddressReport::default()

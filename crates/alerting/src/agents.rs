@@ -1,5 +1,5 @@
-//! Warns about the faults of agents: silence, packet loss, slow or failing DNS, a failed disk or proxy,
-//! a missing route, stalls, and a copied identity.
+//! Warns about the faults of agents: silence, packet loss, slow or failing DNS, unreachable
+//! canaries, a failed disk or proxy, a missing route, stalls, and a copied identity.
 //!
 //! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
 //! fault together form a *cohort*, which has one incident and one description.
@@ -43,6 +43,8 @@ pub enum Trouble {
     Loss,
     /// The resolver is slow or fails.
     Dns,
+    /// The canaries cannot be reached.
+    Canaries,
     /// The disk has failed.
     Disk,
     /// The proxy for probes fails.
@@ -57,10 +59,11 @@ pub enum Trouble {
 
 impl Trouble {
     /// Every kind of fault.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Silence,
         Self::Loss,
         Self::Dns,
+        Self::Canaries,
         Self::Disk,
         Self::Proxy,
         Self::Route,
@@ -73,6 +76,7 @@ impl Trouble {
             Self::Silence => "agent",
             Self::Loss => "network",
             Self::Dns => "resolver",
+            Self::Canaries => "canaries",
             Self::Disk => "disk",
             Self::Proxy => "proxy",
             Self::Route => "route",
@@ -85,7 +89,7 @@ impl Trouble {
     /// Returns how long the fault must last to open an incident.
     const fn delay(self) -> Ms {
         match self {
-            Self::Silence => 5 * MINUTE,
+            Self::Silence | Self::Canaries => 5 * MINUTE,
             // A burst stays in the agents' statistics for 5 minutes.
             Self::Loss => 6 * MINUTE,
             Self::Dns => 3 * MINUTE,

@@ -89,6 +89,7 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
             has_reporting_agent: false,
             overdue: None,
             unserved_since: None,
+            has_lost_route: false,
         }));
         let facts = Monitors(monitors, now);
         let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))

@@ -44,6 +44,8 @@ pub struct Sight {
     pub overdue: Option<Ms>,
     /// The result of [`unserved_since`](verdict::internal::unserved_since).
     pub unserved_since: Option<Ms>,
+    /// The result of [`has_lost_route`](verdict::internal::has_lost_route).
+    pub has_lost_route: bool,
 }
 
 /// Why a monitor has no evidence.
@@ -96,6 +98,16 @@ impl Obstacle {
         condition.details.scope = (self == Self::MeshDown).then(|| WHOLE_MESH.to_owned());
         condition
     }
+}
+
+/// Returns the problem of a monitor whose agents have lost their route, which can be an outage.
+fn lost_route_condition(gap: &Gap) -> Condition {
+    let mut condition = Obstacle::UnusableResults.condition(gap, None);
+    let details = &mut condition.details;
+    "has no usable evidence: the route to the server is gone".clone_into(&mut details.headline);
+    "Either the server took its route with it, as a container does, or the agents lost their VPN"
+        .clone_into(&mut details.summary);
+    condition
 }
 
 /// Returns the one problem that the mesh's owners get for the gaps of all monitors.
@@ -215,7 +227,9 @@ impl Tracker {
             if is_due && obstacle == Obstacle::MeshDown && mesh == Signal::Unknown {
                 mesh = Signal::Failing(mesh_condition(&gap));
             }
-            let signal = if is_due {
+            let signal = if sight.has_lost_route && obstacle == Obstacle::UnusableResults {
+                Signal::Failing(lost_route_condition(&gap))
+            } else if is_due {
                 let advice = facts.upgrade_advice(&sight.name);
                 Signal::Failing(obstacle.condition(&gap, advice.as_deref()))
             } else {

@@ -2,6 +2,7 @@
 
 pub(crate) mod access_histories;
 pub(crate) mod detail;
+pub(crate) mod excuses;
 pub(crate) mod failures;
 pub(crate) mod graces;
 mod legacy;

@@ -9,7 +9,7 @@
 //!   configured tool call.
 //! - A *vote* is an agent's latest observation of one level. It expires after [`Policy::ttl`].
 //! - A failure is *attested* when the agent's self-test shows that its own network works. Only
-//!   attested failures become votes.
+//!   those and the server's own responses become votes, as `excuse.rs` decides.
 //! - A *slot* is a scheduled probe. A *confirmation* is an extra probe that the evaluator requests.
 //! - A *sample* is any result that follows a failure. Sequential tests on the samples say how much
 //!   of the target fails, and the votes say whose fault that is.
@@ -79,6 +79,7 @@ pub(crate) mod findings;
 pub(crate) mod input;
 pub(crate) mod overdue;
 pub(crate) mod probe_result;
+mod self_tests;
 
 pub use crate::current::CurrentVerdict;
 pub use crate::stages::reports::region::RegionView;

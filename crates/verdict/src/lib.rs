@@ -21,6 +21,7 @@ mod access;
 mod address;
 mod current;
 pub mod evaluator;
+mod excuse;
 mod finding;
 mod labels;
 pub mod mesh;
@@ -62,13 +63,19 @@ pub mod internal {
         finding_list, network_findings, rollout, slow_probes, stop_address_checks,
         usual_round_trips,
     };
-    pub use crate::evaluator::overdue::{overdue_evidence, unserved_since};
-    pub use crate::evaluator::probe_result::{ProbeResult, handle_result, handle_slow_probe};
+    pub use crate::evaluator::overdue::{has_lost_route, overdue_evidence, unserved_since};
+    pub use crate::evaluator::probe_result::{
+        ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
+    };
+    pub use crate::excuse::{
+        Canaries, Durations, Examination, Excuse, HostFacts, PreviousRoute, removes_vote,
+    };
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
     pub use crate::labels::{
         CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Harm, RuleId, is_path_finding, is_refusal,
         lacks_quorum,
     };
+    pub use crate::mesh::self_test::examine;
     pub use crate::mesh::silence::restore_agent;
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
     pub use crate::rollout::Rollout;

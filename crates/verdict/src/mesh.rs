@@ -1,9 +1,9 @@
 //! Tracks agent health, which decides whose votes count.
 //!
-//! An agent loses its vote if it is silent, fails a self-test, runs its probes late or is
-//! quarantined. In a self-test the agent contacts its peers and its *canaries*, which are hosts
-//! that should always be reachable. One bad self-test removes the vote, and two good ones in a row
-//! restore it.
+//! An agent loses its vote if it is silent or quarantined. If it fails a self-test or runs its probes
+//! late, only the results that this can cause are excused. In a self-test the agent contacts its peers
+//! and its *canaries*, which are hosts that should always be reachable. One bad self-test is a fault,
+//! and two good ones in a row end it.
 //!
 //! A canary that fails for more than half of the agents that test it is considered dead and is
 //! ignored. The exception is when all canaries would be dead, because canaries run by different
@@ -24,7 +24,7 @@ mod digest;
 mod hosting;
 mod minority;
 mod quarantine;
-mod self_test;
+pub(crate) mod self_test;
 pub(crate) mod silence;
 mod strain;
 
@@ -41,7 +41,7 @@ const SILENCE_TIMEOUT: Ms = 47_000;
 const MIN_AGENTS_FOR_MESH_FAULT: usize = 3;
 /// Mesh-wide silence is assumed when nothing arrives for this long (one heartbeat plus delivery).
 const MESH_QUIET_THRESHOLD: Ms = 17_000;
-/// An agent whose probes start this late is overloaded, and its results are unreliable.
+/// An agent whose probes start this late is overloaded.
 const LAG_THRESHOLD: Ms = 1000;
 /// How long a failure counts as waiting for its self-test.
 const SELF_TEST_TIMEOUT: Ms = 3000;
@@ -77,7 +77,7 @@ pub enum Attested {
     Full,
     /// Nothing indicates a problem with the agent, but there is too little evidence to be sure.
     Weak,
-    /// The agent is faulty, so the failure does not count.
+    /// The agent is faulty, so the failure does not count if that fault can cause it.
     Bad(Fault),
 }
 
@@ -165,7 +165,7 @@ pub struct Mesh {
     others: BTreeMap<String, BTreeMap<String, AgentDigest>>,
     /// Interned witnesses, shared by all panels.
     witnesses: BTreeMap<String, Arc<Witness>>,
-    /// Incremented whenever the set of agents that may vote changes.
+    /// Incremented whenever an agent's [`Self::fault`] changes.
     version: u64,
     /// When the last message arrived from any agent.
     last_received: Ms,
@@ -318,7 +318,7 @@ impl Mesh {
         }
     }
 
-    /// Returns why an agent may not vote, or `None` if it may. An unknown agent counts as silent.
+    /// Returns the fault that removes or limits an agent's vote. An unknown agent counts as silent.
     #[must_use]
     pub fn fault(&self, agent: &str) -> Option<Fault> {
         match self.members.get(agent) {
@@ -331,6 +331,11 @@ impl Mesh {
     #[must_use]
     pub fn since(&self, agent: &str) -> Option<Ms> {
         self.members.get(agent).map(|member| member.since)
+    }
+
+    pub(crate) fn has_canaries(&self, agent: &str) -> bool {
+        let member = self.members.get(agent);
+        member.is_some_and(|member| !member.canaries.is_empty())
     }
 
     pub(crate) fn heard_at(&self, agent: &str) -> Option<Ms> {
@@ -365,10 +370,10 @@ impl Mesh {
         let Some(member) = self.members.get_mut(agent) else {
             return;
         };
-        let had_vote = member.fault().is_none();
+        let former_fault = member.fault();
         let before = member.reported_fault();
         change(member);
-        self.version += u64::from(had_vote != member.fault().is_none());
+        self.version += u64::from(former_fault != member.fault());
         let fault = member.reported_fault();
         if fault != before {
             member.since = now;

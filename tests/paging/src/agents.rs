@@ -19,6 +19,11 @@ pub(crate) const TOOL: &str = "lookup";
 /// How long a probe takes that gets a response.
 const RESPONSE_TIME: Ms = 100;
 
+/// The outcome of a failure that has an excuse.
+pub(crate) const INCONCLUSIVE: Outcome = Outcome::Inconclusive {
+    reason: Reason::ProberInternal,
+};
+
 /// An outcome, and the pause that the target asked for.
 type Reply = (Outcome, Option<Ms>);
 

@@ -17,11 +17,14 @@ use std::sync::Arc;
 use alerting::internal::{Pager, Tracker};
 use api_types::incidents::{IncidentKind, MemberState};
 use incident::internal::{Author, Engine};
+use model::Outcome;
 use notify::Attempt;
 use notify::outbox::{Dispatch, Table};
 use resource::ResourceSet;
+use verdict::internal::{Excuse, HostFacts};
 use verdict::{Seen, SelfTest};
 
+use crate::agents::INCONCLUSIVE;
 use crate::destinations::{Monitors, named_monitors};
 use crate::oracle::Silence;
 use crate::truth::Truth;
@@ -51,6 +54,7 @@ pub(crate) struct Upload {
     pub(crate) seen: Seen,
     /// The self-test that follows if the probe has failed.
     pub(crate) self_test: SelfTest,
+    pub(crate) host: HostFacts,
 }
 
 pub(crate) struct Coordinator {
@@ -187,9 +191,15 @@ impl Coordinator {
         truth: &Truth,
         monitor: usize,
         agent: usize,
-        upload: Upload,
+        mut upload: Upload,
         now: Ms,
     ) {
+        if let Outcome::Failed(failure) = upload.seen.outcome
+            && Excuse::of_probe(failure.reason, &upload.host).is_some()
+        {
+            upload.seen.outcome = INCONCLUSIVE;
+        }
+
         let seen = &upload.seen;
         if !upload.is_extra {
             self.slo.handle_result(monitor, agent, seen, now);

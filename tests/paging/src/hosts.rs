@@ -1,6 +1,7 @@
 //! What is wrong on an agent's host, and what that does to its probes and its self-test.
 
-use model::{Failure, Outcome, Phase, Reason, Step};
+use model::{Class, Failure, Outcome, Phase, Reason, Step};
+use verdict::internal::{Canaries, Durations, HostFacts, PreviousRoute};
 use verdict::{Seen, SelfTest};
 
 use crate::agents;
@@ -24,6 +25,9 @@ const FAILED: SelfTest = SelfTest {
 };
 /// How long a swapping host stops at a time, and how long a slow resolver takes.
 const DELAY: Ms = 2500;
+
+/// The time between the self-tests of an agent that is connected, and of one that is not.
+const SELF_TEST_INTERVALS: (Ms, Ms) = (60 * SECOND, 15 * SECOND);
 
 /// A fault or a peculiarity of one agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -193,6 +197,73 @@ impl Host {
         circumstance
     }
 
+    /// Returns the facts that the agent reports. The previous release reports none, and excuses the
+    /// failure itself.
+    pub(crate) fn report(
+        &self,
+        seen: &mut Seen,
+        circumstance: Option<Circumstance>,
+        is_connected: bool,
+    ) -> HostFacts {
+        let basic = HostFacts {
+            is_over_tls: seen.outcome.reason().map(Reason::class) != Some(Class::Network),
+            canaries: Canaries::Unreported,
+            ..HostFacts::default()
+        };
+        if self.has(Trouble::PreviousRelease) {
+            if circumstance.is_some() {
+                seen.outcome = agents::INCONCLUSIVE;
+            }
+            return basic;
+        }
+
+        let is_frozen = circumstance == Some(Circumstance::Frozen);
+        let is_lookup = seen.outcome.reason() == Some(Reason::DnsTimeout);
+        let durations = Durations {
+            total: seen.took,
+            stalls: if is_frozen { seen.took - SECOND } else { 0 },
+            lookups: if is_lookup { seen.took } else { 0 },
+        };
+        let unsent = circumstance.and_then(|circumstance| match circumstance {
+            Circumstance::Frozen => None,
+            Circumstance::NameChanged | Circumstance::Denied => Some(PreviousRoute::Intact),
+            Circumstance::RouteLost => Some(PreviousRoute::Lost),
+            Circumstance::NoFamily if self.has(Trouble::LostIpv4) => {
+                Some(PreviousRoute::FamilyLost)
+            }
+            Circumstance::NoFamily => Some(PreviousRoute::Never),
+        });
+        HostFacts {
+            durations: Some(durations),
+            canary_lookup: self.has(Trouble::SlowResolver).then_some(DELAY),
+            unsent,
+            canaries: self.canaries(is_connected, seen.began),
+            ..basic
+        }
+    }
+
+    /// Returns the result of the latest periodic self-test.
+    fn canaries(&self, is_connected: bool, now: Ms) -> Canaries {
+        let (connected, disconnected) = SELF_TEST_INTERVALS;
+        let began = now
+            - now
+                % if is_connected {
+                    connected
+                } else {
+                    disconnected
+                };
+        let test = self.self_test(1, began);
+        if test.asked == 0 {
+            Canaries::Absent
+        } else if test.answered == 0 {
+            Canaries::Failed
+        } else if is_connected {
+            Canaries::Unreported
+        } else {
+            Canaries::Passed(began)
+        }
+    }
+
     /// Returns the self-test that starts at a time.
     pub(crate) fn self_test(&self, agents: usize, at: Ms) -> SelfTest {
         let peers = agents as u32 - 1;
@@ -200,8 +271,6 @@ impl Host {
             _ if self.cut_off_since.is_some_and(|since| since <= at) => FAILED,
             Some(Trouble::Offline | Trouble::CanariesBlocked) => FAILED,
             Some(Trouble::DeadResolver | Trouble::DeadProxy) => FAILED,
-            // After a lookup that times out, slow lookups fail the self-test for 5 minutes.
-            Some(Trouble::SlowResolver) => FAILED,
             Some(Trouble::NoCanaries) => SelfTest {
                 peers,
                 peers_ok: peers,

@@ -30,7 +30,7 @@ pub use history::{
     Channel, Destination, History, Login, Pipeline, Receiver, Route, Setup, Slo, Step, Target,
 };
 pub use oracle::{Promise, Violation};
-pub use pairs::{Finding, Pair, Table};
+pub use pairs::{Finding, Pair, Table, blind_spots_table};
 pub use shrink::shrink;
 pub use world::{Report, digest, run, trace};
 

@@ -4,15 +4,20 @@
 //! *blind spot*, in which they are told something else. One that should hold but does not yet is a
 //! *known failure*. `docs/design/paging-simulation.md` describes the method.
 
+mod blind_spots;
 mod distractions;
+mod known_failures;
 mod rules;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::history::{Setup, Step, Target};
-use crate::hosts::Breakage;
+use crate::hosts::{Breakage, Trouble};
 use crate::world::{Account, Act, tell};
+pub use blind_spots::blind_spots_table;
 use distractions::Distraction;
 
 /// The seconds at which the fault begins and ends, and at which the story ends. The fault outlasts the
@@ -47,6 +52,11 @@ impl Fault {
         Self::Broken(Breakage::NoEndpoints),
         Self::Broken(Breakage::SiteCutOff),
     ];
+
+    /// Returns whether the server itself reports the fault.
+    const fn is_response(self) -> bool {
+        matches!(self, Self::Unavailable | Self::ToolError | Self::Lockout)
+    }
 
     fn acts(self) -> [(u64, Act); 2] {
         let set = |target| Act::Step(Step::Set(0, target));
@@ -163,6 +173,16 @@ impl Pair {
         let end = STORY_END + if has_relapsed { 900 } else { 0 };
         tell(setup, &acts, end, is_traced)
     }
+
+    /// Returns whether some agents have one of these troubles.
+    fn has(&self, troubles: &[Trouble]) -> bool {
+        matches!(self.distraction, Distraction::Agent(trouble) if troubles.contains(&trouble))
+    }
+
+    /// Returns whether the distraction affects every agent.
+    const fn is_total(&self) -> bool {
+        self.affected == self.agents
+    }
 }
 
 /// The result of one pair.
@@ -170,15 +190,21 @@ impl Pair {
 pub enum Finding {
     /// People are told the same as without the distraction.
     Holds,
+    /// They are told what this row of the blind spots says.
+    BlindSpot(usize),
+    /// The pair is listed as failing, and does.
+    KnownFailure(String),
     /// The pair breaks a rule, and nothing says that it may.
     Fails(String),
+    /// The pair is listed as failing, but holds.
+    Fixed,
 }
 
 impl Finding {
     /// Returns whether the finding fails the test.
     #[must_use]
     pub const fn is_surprise(&self) -> bool {
-        matches!(self, Self::Fails(_))
+        matches!(self, Self::Fails(_) | Self::Fixed)
     }
 }
 
@@ -186,7 +212,10 @@ impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Holds => write!(f, "holds"),
+            Self::BlindSpot(row) => write!(f, "blind spot {}", row + 1),
+            Self::KnownFailure(breach) => write!(f, "known failure: {breach}"),
             Self::Fails(breach) => write!(f, "FAILS: {breach}"),
+            Self::Fixed => write!(f, "FIXED: remove it from the known failures"),
         }
     }
 }
@@ -202,15 +231,27 @@ impl Table {
     /// Plays a pair, and compares it with the same story without its distraction.
     pub fn check(&mut self, pair: &Pair) -> Finding {
         let account = pair.play(false);
-        let result = match pair.fault {
+        let expected = pair.fault.map(|fault| {
+            let alone = || tell(setup(1, pair.agents), &fault.acts(), STORY_END, false);
+            let known = self.undistracted.entry((fault, pair.agents));
+            &*known.or_insert_with(alone)
+        });
+        let result = match expected {
             None => rules::check_harmless(pair, &account),
-            Some(fault) => {
-                let alone = || tell(setup(1, pair.agents), &fault.acts(), STORY_END, false);
-                let expected = self.undistracted.entry((fault, pair.agents));
-                rules::compare(pair, &account, expected.or_insert_with(alone))
-            }
+            Some(expected) => rules::compare(pair, &account, expected, rules::TOLERANCE),
         };
 
-        result.map_or_else(Finding::Fails, |()| Finding::Holds)
+        let result = match result {
+            Ok(()) => Ok(Finding::Holds),
+            Err(breach) => {
+                blind_spots::check(pair, &account, expected, breach).map(Finding::BlindSpot)
+            }
+        };
+        match (result, known_failures::contains(pair)) {
+            (Ok(finding), false) => finding,
+            (Ok(_), true) => Finding::Fixed,
+            (Err(breach), true) => Finding::KnownFailure(breach),
+            (Err(breach), false) => Finding::Fails(breach),
+        }
     }
 }

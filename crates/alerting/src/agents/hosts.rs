@@ -1,4 +1,4 @@
-//! The faults of the agents' hosts that neither peers nor canaries show, and their wording.
+//! The faults of the agents' hosts that peers do not show, and their wording.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,6 +83,20 @@ pub(super) fn describe_stalls(who: &Who) -> (String, String) {
     let summary = format!(
         "The process of {} has repeatedly not run for a second or more. That time does not count as \
          latency, but probes can be late or lost. Give the host more CPU or memory, or move the agent",
+        who.list
+    );
+    (title, summary)
+}
+
+pub(super) fn describe_canaries(who: &Who) -> (String, String) {
+    let title = format!(
+        "{} cannot reach {} canaries",
+        who.title,
+        who.pick("its", "their")
+    );
+    let summary = format!(
+        "Timeouts and failed connections of {} do not count, so an outage may be missed. Check the \
+         host's network, or list reachable hosts in `--canaries`",
         who.list
     );
     (title, summary)

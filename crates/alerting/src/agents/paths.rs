@@ -202,6 +202,13 @@ impl<'a> Survey<'a> {
             Trouble::Stalls => has(&[HostFault::Stalls]),
             Trouble::Identity => has(&[HostFault::Copied]),
             Trouble::Proxy => self.proxy_faults.get(&agent.name).map(Option::is_some),
+            // A failing resolver or proxy has its own warning, which names the cause.
+            Trouble::Canaries if agent.is_dns_failing.is_none() => None,
+            Trouble::Canaries => Some(
+                agent.fault.0 == Some(model::verdict::Fault::SelfTest)
+                    && self.has(Trouble::Dns, agent) != Some(true)
+                    && self.has(Trouble::Proxy, agent) != Some(true),
+            ),
             Trouble::Dns if self.slow_dns.contains_key(&*agent.name) => Some(true),
             Trouble::Dns => agent.is_dns_failing,
         }

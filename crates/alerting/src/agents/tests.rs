@@ -103,6 +103,7 @@ impl World {
                 has_reporting_agent: self.agents.iter().any(|agent| agent.is_connected),
                 overdue: None,
                 unserved_since: None,
+                has_lost_route: false,
             });
             let facts = Monitors(&["docs"], self.now);
             let polled = std::pin::pin!(self.tracker.handle_scan(&facts, findings))

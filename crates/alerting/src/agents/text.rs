@@ -77,6 +77,7 @@ pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Co
         Trouble::Silence => ("silent", silence(&who, cohort, survey)),
         Trouble::Loss => ("peer_loss", loss(&who, survey)),
         Trouble::Dns => ("agent_dns", dns(&who, survey)),
+        Trouble::Canaries => ("agent_canaries", super::hosts::describe_canaries(&who)),
         Trouble::Disk => ("spool_in_memory", disk(&who)),
         Trouble::Proxy => ("agent_proxy", proxy(&who, cohort, survey)),
         Trouble::Route => ("agent_route", survey.hosts.describe_routes(&who)),

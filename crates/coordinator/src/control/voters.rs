@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use verdict::internal::removes_vote;
+
 use crate::fleet::connections::Fleet;
 use crate::status::reader::StatusReader;
 
@@ -11,6 +13,8 @@ pub(crate) fn live_voters(fleet: &Fleet, status: &StatusReader) -> BTreeSet<Stri
     let now = tokio::time::Instant::now().into_std();
     let agents = fleet.views(now).into_iter().map(|agent| agent.id);
     agents
-        .filter(|agent| fleet.is_alive(agent, now) && status.fault(agent).0.is_none())
+        .filter(|agent| {
+            fleet.is_alive(agent, now) && !status.fault(agent).0.is_some_and(removes_vote)
+        })
         .collect()
 }

@@ -51,6 +51,11 @@ impl Processes {
         }
     }
 
+    /// Returns whether several processes have just run, however briefly.
+    pub(super) fn overlap(&self, now: Instant) -> bool {
+        self.current_returns(now).is_some()
+    }
+
     fn current_returns(&self, now: Instant) -> Option<&Range<Instant>> {
         self.returns
             .as_ref()

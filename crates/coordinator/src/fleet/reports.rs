@@ -79,6 +79,14 @@ impl AgentReports {
         });
     }
 
+    /// Returns whether several processes have just used an agent's identity.
+    pub(crate) fn has_overlap(&self, agent: &str, now: Instant) -> bool {
+        let reports = self.0.lock();
+        reports
+            .get(agent)
+            .is_some_and(|report| report.processes.overlap(now))
+    }
+
     /// Records the faults of the host that a heartbeat shows.
     pub(crate) fn record_host(
         &self,
@@ -87,9 +95,11 @@ impl AgentReports {
         now: Instant,
     ) {
         self.update(agent, |report| {
+            // A name that has moved to an address without a route is no fault of the host.
+            let lacks = |lacks: Option<bool>| Some(lacks? && !heartbeat.are_routes_intact);
             let faults = [
-                (HostFault::NoIpv4, heartbeat.lacks_ipv4),
-                (HostFault::NoIpv6, heartbeat.lacks_ipv6),
+                (HostFault::NoIpv4, lacks(heartbeat.lacks_ipv4)),
+                (HostFault::NoIpv6, lacks(heartbeat.lacks_ipv6)),
                 (HostFault::Stalls, Some(heartbeat.is_stalling)),
                 (HostFault::Copied, report.processes.are_copies(now)),
             ];

@@ -69,7 +69,7 @@ impl Cleanup {
             store: &self.store,
             intervals: &*self.states,
             admission: &self.admission,
-            is_failed_self_test: &|agent, test| self.states.is_failed_self_test(agent, test),
+            examine: &|agent, test| self.states.examine(agent, test),
         };
         let shards = (0..SHARDS)
             .filter(|shard| self.ledger.owns(*shard))

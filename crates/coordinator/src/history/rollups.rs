@@ -37,8 +37,9 @@ pub(crate) struct Sources<'a> {
     pub(crate) intervals: &'a dyn Intervals,
     /// Knows nearly all existing monitors, which saves a store call for each.
     pub(crate) admission: &'a Admission,
-    /// Returns whether a self-test shows that the named agent was faulty.
-    pub(crate) is_failed_self_test: &'a (dyn Fn(&str, &v1::Attestation) -> bool + Sync),
+    /// Returns what a self-test shows about the named agent.
+    pub(crate) examine:
+        &'a (dyn Fn(&str, &v1::Attestation) -> verdict::internal::Examination + Sync),
 }
 
 /// The progress of rolling up evidence, and statistics on its disk usage.
@@ -148,7 +149,10 @@ impl Rollups {
                 store,
                 intervals,
                 admission,
-                is_failed_self_test: &|_, test| test.canaries_ok == 0,
+                examine: &|_, test| match test.canaries_ok {
+                    0 => verdict::Attested::Bad(model::verdict::Fault::SelfTest).into(),
+                    _ => verdict::Attested::Full.into(),
+                },
             },
             shards,
             now_ms,

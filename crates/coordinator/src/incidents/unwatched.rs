@@ -81,6 +81,7 @@ impl Unwatched {
                         .any(|agent| reporting.contains(agent)),
                     overdue,
                     unserved_since: row.summary.unserved_since,
+                    has_lost_route: row.summary.has_lost_route,
                 });
             }
         }

@@ -29,7 +29,7 @@ use crate::base::sync::Deferral;
 use crate::fleet::connections::{Fleet, Identity};
 use crate::ingest::admission::Admission;
 use crate::status::monitor_states::MonitorStates;
-use crate::status::quotes;
+use crate::status::{excuses, quotes};
 pub(crate) use dispatch::{backfill, is_window, replay};
 use ownership::Shard;
 
@@ -99,6 +99,12 @@ impl Delivery<'_> {
         if let Some((fleet, _)) = self.session {
             fleet.add_lost_records(&self.identity.agent, lost);
         }
+    }
+
+    fn has_copies(&self) -> bool {
+        let agent = &self.identity.agent;
+        self.session
+            .is_some_and(|(fleet, _)| fleet.reports.has_overlap(agent, self.received))
     }
 
     fn is_fenced(&self) -> bool {
@@ -244,6 +250,7 @@ impl Ledger {
         let mut decided = SmallVec::<[(u64, bool); 16]>::new();
         let numbered = (span.first..).zip(&mut slice.records);
         for (seq, record) in numbered.filter(|(seq, _)| delta.is_new(*seq)) {
+            excuses::judge(record, || delivery.has_copies());
             quotes::screen_record(states, record);
             let is_admitted = state.decision(seq, record).unwrap_or_else(|| {
                 let is_admitted = admission.admits(agent, epoch, lane, record, now);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use alerting::internal::{Origin, apply_grade};
-use model::Outcome;
+use model::{Outcome, Reason};
 use prost::Message as _;
 use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
@@ -12,6 +12,7 @@ use slo::internal::Timing;
 use slo::{Probe, Witness};
 use store::{History as _, Kept, Position, Provenance, Store as _, StoreError};
 use verdict::Ms;
+use verdict::internal::{Canaries, HostFacts};
 
 use super::Sources;
 use super::periods::Periods;
@@ -20,6 +21,7 @@ use super::votes::VoteHistory;
 use crate::base::gate_slots;
 use crate::history::rollups::TimestampResolver;
 use crate::ingest::ledger::is_window;
+use crate::status::excuses::host_facts;
 
 /// Number of evidence batches read at a time. It is also how far past its range a scan looks for
 /// the self-test of a failed probe.
@@ -34,6 +36,7 @@ pub(super) struct DatedProbe {
     pub(super) at: Ms,
     pub(super) probe: Probe,
     pub(super) timing: Timing,
+    host: HostFacts,
 }
 
 /// The batches that arrived in `hours`, with positions above `after` and up to `through`.
@@ -72,7 +75,9 @@ pub(super) async fn scan(
                 %error, shard, "failed to read stored evidence; it will be missing from SLOs"
             ),
         }
-        scan.failures.into_values().for_each(scan.visit);
+        for (_, failure) in scan.failures.into_values() {
+            (scan.visit)(failure);
+        }
     }
     Ok(())
 }
@@ -85,7 +90,7 @@ struct ShardScan<'a> {
     timestamps: TimestampResolver<'a>,
     periods: Periods,
     /// Failed probes whose self-test has not been read yet, by agent, spool and sequence number.
-    failures: BTreeMap<(String, u64, u64), DatedProbe>,
+    failures: BTreeMap<(String, u64, u64), (Reason, DatedProbe)>,
     visit: &'a mut (dyn FnMut(DatedProbe) + Send),
 }
 
@@ -128,17 +133,20 @@ impl ShardScan<'_> {
                 continue;
             };
             if let Some(Kind::Attestation(test)) = &record.kind
-                && let Some(mut failure) = self.failures.remove(&key(test.of_seq))
+                && let Some((reason, mut failure)) = self.failures.remove(&key(test.of_seq))
             {
-                let status = &self.sources.status;
-                failure.probe.has_vote &= !status.is_failed_self_test(&from.agent, test);
+                let examination = self.sources.status.examine(&from.agent, test);
+                failure.probe.has_vote &= examination.excuse(reason, &failure.host).is_none();
                 (self.visit)(failure);
             } else if let Some(Kind::Outcome(outcome)) = &record.kind
                 && is_counted
                 && let Some(dated) = self.probe(from, &record.other_boot_id, outcome).await?
             {
-                if matches!(dated.probe.outcome, Outcome::Failed(_)) {
-                    self.failures.insert(key(*seq), dated);
+                // Grading has replaced the probe's own reason.
+                if let Outcome::Failed(_) = dated.probe.outcome
+                    && let Ok(reason) = convert::reason_from(outcome.reason)
+                {
+                    self.failures.insert(key(*seq), (reason, dated));
                 } else {
                     (self.visit)(dated);
                 }
@@ -182,11 +190,14 @@ impl ShardScan<'_> {
         };
         let store = &self.sources.store;
         let period = self.periods.of(store, monitor, &current, origin).await?;
+        // A success from a site that has lost its uplink is no evidence, however late it arrives.
+        let host = host_facts(record, at);
+        let is_cut_off = host.canaries == Canaries::Failed && outcome.reason().is_none();
         let mut probe = Probe {
             outcome,
             duration_us: record.total_us,
             witness,
-            has_vote: self.votes.had_vote(&from.agent, at),
+            has_vote: self.votes.had_vote(&from.agent, at) && !is_cut_off,
             is_single_witness: current.independent == 1,
             period,
         };
@@ -201,6 +212,7 @@ impl ShardScan<'_> {
             at,
             probe,
             timing,
+            host,
         }))
     }
 

@@ -64,8 +64,9 @@ impl VoteHistory {
         let has_vote = match fault {
             // An agent without a connection still probes, and its results count when they arrive.
             Some(Fault::Silent) => return false,
-            None | Some(Fault::Minority) => true,
-            Some(Fault::SelfTest | Fault::Lag | Fault::Quarantined) => false,
+            // Each failure's own self-test shows whether lag excuses it.
+            None | Some(Fault::Minority | Fault::Lag) => true,
+            Some(Fault::SelfTest | Fault::Quarantined) => false,
         };
         // A change that a wrong clock dated in the future must not stand for this one.
         if [at, Ms::MAX]
@@ -101,7 +102,7 @@ mod tests {
     #[test]
     fn a_vote_that_was_regained_in_the_future_is_regained_now() {
         let mut history = VoteHistory::default();
-        history.record("eu", Some(Fault::Lag), 10);
+        history.record("eu", Some(Fault::SelfTest), 10);
         history.record("eu", None, 9000);
         history.record("eu", None, 20);
 

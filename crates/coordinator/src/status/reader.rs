@@ -14,6 +14,7 @@ use futures_util::future::{BoxFuture, join_all};
 use model::MonitorId;
 use model::verdict::Fault;
 use rpc::internal::v1;
+use verdict::internal::Examination;
 use verdict::{AgentChange, Ms, Witness};
 
 use super::detail::{self, DetailRequest, MonitorDetail};
@@ -278,8 +279,8 @@ impl StatusReader {
     }
 
     /// Returns whether a self-test shows that the agent itself was faulty.
-    pub(crate) fn is_failed_self_test(&self, agent: &str, record: &v1::Attestation) -> bool {
-        self.states.is_failed_self_test(agent, record)
+    pub(crate) fn examine(&self, agent: &str, record: &v1::Attestation) -> Examination {
+        self.states.examine(agent, record)
     }
 }
 

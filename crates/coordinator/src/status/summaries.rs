@@ -43,6 +43,9 @@ pub(crate) struct Summary {
     /// See [`verdict::internal::unserved_since`]. Replicas up to release 0.6.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unserved_since: Option<Ms>,
+    /// See [`verdict::internal::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_lost_route: bool,
     /// Number of independent witnesses among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -83,6 +86,7 @@ impl Summary {
             lead_in: 0,
             overdue: None,
             unserved_since: None,
+            has_lost_route: false,
             independent: 0,
             quorum: 0,
             is_drifting: false,

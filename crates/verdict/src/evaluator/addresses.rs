@@ -96,7 +96,8 @@ pub(super) fn handle_addresses(
         Some(_) | None => table.expire(evaluator.policy.interval, now),
     }
     if had_trouble || table.has_trouble() {
-        let voters = evaluator.witnesses.panel.all() & !evaluator.witnesses.faulty(mesh);
+        let faulty = evaluator.witnesses.faulty(&results.ballots, mesh);
+        let voters = evaluator.witnesses.panel.all() & !faulty;
         table.judge(&evaluator.witnesses.panel, voters, now);
         evaluator.timer.healthy_until = 0;
     } else if table.all.len() == 1 && !table.has_checks && evaluator.current.verdict == Verdict::Up

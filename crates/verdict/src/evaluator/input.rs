@@ -1,15 +1,14 @@
-//! Receives probe results and self-tests.
+//! Receives probe results.
 //!
-//! After a failure or refusal, an agent runs a *self-test* of its own network. The self-test's
-//! result is called an *attestation* in the protocol. A *refusal* is a response in which the server
-//! denies access or rate-limits the agent.
+//! A *refusal* is a response in which the server denies access or rate-limits the agent.
 
 use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
 use super::Evaluator;
+use crate::excuse::{Excuse, HostFacts, excuses_checks};
 use crate::stages::evidence::{Observation, Observations, Timing, Vote, classify};
-use crate::{Attested, Mesh, Ms, Seen};
+use crate::{Mesh, Ms, Seen};
 
 /// A running probe is suspicious once it has taken this many times as long as the last success.
 const SLOW_FACTOR: Ms = 2;
@@ -33,18 +32,31 @@ impl Evaluator {
         mesh: &Mesh,
         now: Ms,
     ) {
+        let host = HostFacts::default();
+        self.handle_probe(agent, seen, http_status, host, mesh, now);
+    }
+
+    pub(super) fn handle_probe(
+        &mut self,
+        agent: &str,
+        seen: &Seen,
+        http_status: u16,
+        host: HostFacts,
+        mesh: &Mesh,
+        now: Ms,
+    ) {
         let Some(index) = self.witnesses.panel.find(agent) else {
             return;
         };
         let view = view!(self, mesh, now);
         let next = &mut self.timer.next_evaluation;
-        if self.late.track(&view, index, seen, next) {
+        if self.late.track(&view, index, seen, host, next) {
             self.results.ballots.votes_mut(index).fill(Vote::default());
             self.results
                 .samples
                 .retain(|it| usize::from(it.agent) != index);
         }
-        self.memory.disproof.track(agent, seen, now);
+        self.memory.disproof.track(agent, seen, host.canaries, now);
         if self.memory.disproof.is_due(self.current.verdict) {
             self.timer.next_evaluation = self.timer.next_evaluation.min(now);
         }
@@ -62,7 +74,21 @@ impl Evaluator {
             }
             return;
         }
-        let observations = classify(&self.policy, seen);
+        let is_spoilt = seen.outcome.reason() == Some(Reason::ProberInternal)
+            && Excuse::shown_by(&host)
+                .next()
+                .is_some_and(Excuse::is_sporadic);
+        if is_spoilt && self.repeat_probe(index, seen.confirms.is_some(), now) {
+            return;
+        }
+
+        let is_excused =
+            seen.outcome != Outcome::Ok && excuses_checks(mesh.fault(agent), &seen.outcome);
+        let observations = if is_excused {
+            None
+        } else {
+            classify(&self.policy, seen)
+        };
         let arrival = (index, seen, mesh, now);
         self.record_duration(arrival, observations.as_ref());
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
@@ -74,10 +100,11 @@ impl Evaluator {
             }
         }
         if is_overtaken {
-            return observations.map_or((), |it| self.handle_overtaken(arrival, it));
+            return observations.map_or((), |it| self.handle_overtaken(arrival, it, host));
         }
         let results = &mut self.results;
         results.ballots[index].record_result(&seen.outcome, now);
+        results.ballots[index].record_route(&host, seen.began);
         results.edges.record(index, seen, now);
         let versions = &mut results.server_versions;
         versions.record(&mut results.ballots, index, seen, now);
@@ -104,9 +131,32 @@ impl Evaluator {
                 return;
             }
         } else {
-            self.handle_error(arrival, observations);
+            self.handle_error(arrival, observations, host);
         }
         self.decide(mesh, now);
+    }
+
+    /// Asks an agent to repeat a probe that a sporadic fault has spoilt, and keeps its votes meanwhile.
+    /// Returns `false` if its latest usable result has expired, which ends the repetitions.
+    pub(super) fn repeat_probe(&mut self, index: usize, is_confirmation: bool, now: Ms) -> bool {
+        let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
+        let received = ballots.votes(index).iter().filter_map(Vote::received).max();
+        let Some(age) = received.map(|at| now.saturating_sub(at)) else {
+            return false;
+        };
+        if age > ttl || ballots[index].is_abstaining {
+            return false;
+        }
+
+        self.confirmations.handle_result(index);
+        // A copy's probes come in addition to those of the agent.
+        if is_confirmation || age >= self.policy.interval {
+            self.confirmations.ask_later(index, now);
+            for vote in ballots.votes_mut(index) {
+                vote.extend_during_pause(ttl, now, now);
+            }
+        }
+        true
     }
 
     /// Records how long a probe occupied the target.
@@ -124,7 +174,7 @@ impl Evaluator {
 
     /// Handles a result that arrives after that of a later probe by the same agent. It still counts
     /// on the levels that the later probe did not reach.
-    fn handle_overtaken(&mut self, arrival: Arrival, observations: Observations) {
+    fn handle_overtaken(&mut self, arrival: Arrival, observations: Observations, host: HostFacts) {
         let (index, seen, mesh, now) = arrival;
         self.confirmations
             .backoff
@@ -136,7 +186,7 @@ impl Evaluator {
             if is_success(&observations) {
                 self.handle_success(arrival, &observations);
             } else {
-                self.handle_error(arrival, observations);
+                self.handle_error(arrival, observations, host);
                 self.results.ballots[index].unsettled_or_default().began = began;
             }
             self.results.ballots[index].is_failing = is_failing;
@@ -159,11 +209,16 @@ impl Evaluator {
 
     /// Handles a failure or refusal. Its self-test may already be here if the result was queued on the
     /// agent's connection.
-    fn handle_error(&mut self, (index, seen, mesh, now): Arrival, found: Observations) {
+    fn handle_error(
+        &mut self,
+        (index, seen, mesh, now): Arrival,
+        found: Observations,
+        host: HostFacts,
+    ) {
         let ballots = &self.results.ballots;
         let flips = ballots.would_flip(index, &found, self.policy.ttl(), now);
         let is_still_limited = ballots.is_still_limited(index, &found);
-        self.results.hold(index, found, seen, now);
+        self.results.hold(index, found, seen, host, now);
         let view = view!(self, mesh, now);
         // A repeated rate limit needs no confirmation.
         let is_handled =
@@ -173,8 +228,8 @@ impl Evaluator {
             pending.is_confirmation_handled = is_handled;
         }
         if let Some(early) = unsettled.early.iter().position(|it| it.0 == seen.seq) {
-            let (_, attested, _) = unsettled.early.remove(early);
-            self.apply_self_test(index, seen.seq, attested, mesh, now);
+            let (_, test, _) = unsettled.early.remove(early);
+            self.apply_self_test(index, seen.seq, test, mesh, now);
         }
     }
 
@@ -209,46 +264,6 @@ impl Evaluator {
             seen.began,
         );
         self.confirmations.confirm_recovery(&view, index);
-    }
-
-    /// Records the self-test that follows a failure. The failure becomes a vote only if the
-    /// self-test passed.
-    pub fn handle_attestation(
-        &mut self,
-        agent: &str,
-        of_seq: u64,
-        attested: Attested,
-        mesh: &Mesh,
-        now: Ms,
-    ) {
-        if let Some(index) = self.witnesses.panel.find(agent) {
-            self.late.handle_self_test(agent, of_seq, attested);
-            self.apply_self_test(index, of_seq, attested, mesh, now);
-            self.decide(mesh, now);
-        }
-    }
-
-    fn apply_self_test(&mut self, index: usize, seq: u64, test: Attested, mesh: &Mesh, now: Ms) {
-        let Some(pending) = self.results.attest(index, seq, test, now) else {
-            return;
-        };
-        let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
-        let found = &pending.observations;
-        let flips = ballots.would_flip(index, found, ttl, now);
-        let is_still_limited = ballots.is_still_limited(index, found);
-        ballots.record(index, found, pending.time, ttl, test == Attested::Full);
-        let (view, confirmations) = (view!(self, mesh, now), &mut self.confirmations);
-        self.memory
-            .unserved
-            .track(&view, index, found[0].unwrap_or_default(), pending.time.0);
-        let may_vote = mesh.fault(&view.panel.witnesses()[index].agent).is_none();
-        if !pending.is_confirmation_handled && !self.is_replaying && may_vote {
-            confirmations.investigate(&view, index, pending.time.0, flips);
-        }
-        if !is_still_limited {
-            confirmations.confirm_failure(&view, index);
-        }
-        confirmations.backoff.request(&view, &pending, &self.memory);
     }
 
     /// Records that a probe that started at `began` is still running. If it is unusually slow,

@@ -9,6 +9,9 @@ use crate::labels::{Cause, RuleId};
 /// How many lifetimes of a vote the first results may take to become a verdict.
 const DECISION_LIFETIMES: Ms = 2;
 
+/// A route must be missing for this long to page. That is two or more probes at any interval.
+const ROUTE_TOLERANCE: Ms = 50_000;
+
 /// Returns the lifetime of a result if the last usable one has expired, or if the results allow no verdict.
 #[must_use]
 pub fn overdue_evidence(evaluator: &Evaluator) -> Option<Ms> {
@@ -37,4 +40,13 @@ pub fn unserved_since(evaluator: &Evaluator) -> Option<Ms> {
         return None;
     }
     evaluator.memory.unserved.since()
+}
+
+/// Returns whether a healthy agent has lost its route to the server. The server may have taken that
+/// route with it, as a container does.
+#[must_use]
+pub fn has_lost_route(evaluator: &Evaluator) -> bool {
+    let ballots = &evaluator.results.ballots;
+    let lost = ballots.set_of(|index| ballots[index].route_lost_for() >= Some(ROUTE_TOLERANCE));
+    lost & !evaluator.witnesses.last_faulty() != 0
 }

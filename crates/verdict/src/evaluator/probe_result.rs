@@ -5,8 +5,11 @@ use model::Outcome;
 use super::Evaluator;
 use super::addresses::{AddressReport, handle_addresses};
 use super::input::handle_timing;
+use crate::excuse::{Canaries, HostFacts};
+use crate::mesh::self_test::examine;
 use crate::stages::evidence::Timing;
-use crate::{Mesh, Ms, Seen};
+use crate::transition::lateness::is_late;
+use crate::{Mesh, Ms, Seen, SelfTest};
 
 /// Everything that the engine learns from one probe.
 ///
@@ -15,10 +18,12 @@ use crate::{Mesh, Ms, Seen};
 pub struct ProbeResult<'a> {
     /// The agent that ran the probe.
     pub agent: &'a str,
-    /// The outcome.
+    /// The outcome, which is inconclusive if it has an [excuse](crate::internal::Excuse::of_probe).
     pub seen: &'a Seen,
     /// The status of a failing response. `None` also for a 429 that states this client's quota.
     pub http_status: Option<u16>,
+    /// What the agent reports about its own host.
+    pub host: HostFacts,
     /// The addresses that the agent tried.
     pub addresses: AddressReport,
     /// `None` for a gate's extra probe, which would skew the baselines. That of a confirmation is ignored.
@@ -33,10 +38,15 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         agent,
         seen,
         http_status,
+        mut host,
         addresses,
         timing,
         is_replayed,
     } = result;
+
+    if host.canaries == Canaries::Unreported && is_late(seen, now) && !mesh.has_canaries(agent) {
+        host.canaries = Canaries::Absent;
+    }
 
     // A replayed failure is old, and must not affect the agent's current health.
     if !is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
@@ -49,7 +59,36 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
     {
         handle_timing(evaluator, agent, seen, timing, mesh);
     }
-    evaluator.handle_response(agent, seen, http_status.unwrap_or(0), mesh, now);
+    evaluator.handle_probe(agent, seen, http_status.unwrap_or(0), host, mesh, now);
+}
+
+/// The self-test that an agent ran after a failed probe.
+#[derive(Debug, Clone, Copy)]
+pub struct SelfTestResult<'a> {
+    /// The agent.
+    pub agent: &'a str,
+    /// The sequence number of the failed probe.
+    pub of_seq: u64,
+    /// What the agent measured.
+    pub test: &'a SelfTest,
+    /// Whether the self-test is read from the store after a restart.
+    pub is_replayed: bool,
+}
+
+/// Records a self-test and re-evaluates the verdict.
+pub fn handle_self_test(
+    evaluator: &mut Evaluator,
+    mesh: &mut Mesh,
+    result: SelfTestResult<'_>,
+    now: Ms,
+) {
+    let (agent, of_seq) = (result.agent, result.of_seq);
+    let examination = examine(mesh, agent, result.test);
+    // A replayed or late self-test does not describe the agent's current health.
+    if !result.is_replayed && evaluator.awaits(agent, of_seq) {
+        mesh.attest(agent, result.test, now);
+    }
+    evaluator.handle_examination(agent, of_seq, examination, mesh, now);
 }
 
 /// Records that a probe that started at `began` is still running.

@@ -336,6 +336,7 @@ impl World {
                     agent: &agent,
                     seen: &seen,
                     http_status: None,
+                    host: crate::internal::HostFacts::default(),
                     addresses: (self.addresses)(index, &seen),
                     timing: Some((self.timing)(index, seen.began)),
                     is_replayed: false,

@@ -6,6 +6,7 @@ use model::verdict::Fault;
 
 use super::{Attestation, Attested, LAG_THRESHOLD, Mesh, SelfTest};
 use crate::Ms;
+use crate::excuse::Examination;
 
 /// A self-test that covers fewer canaries, other targets and peers than this attests only weakly.
 const MIN_RESPONDERS: u32 = 3;
@@ -14,8 +15,17 @@ const MIN_REPORTERS: usize = 3;
 /// Peer results are ignored if fewer peers than this were tested.
 const MIN_PEERS: u32 = 2;
 
+/// Evaluates a self-test without changing any state.
+#[must_use]
+pub fn examine(mesh: &Mesh, agent: &str, test: &SelfTest) -> Examination {
+    Examination {
+        network: mesh.examine_network(agent, test),
+        is_lagging: test.lag >= LAG_THRESHOLD,
+    }
+}
+
 impl Mesh {
-    /// Evaluates the self-test that follows a failure. A bad one removes the agent's vote
+    /// Evaluates the self-test that follows a failure. A bad one is the agent's fault
     /// immediately.
     pub fn attest(&mut self, agent: &str, test: &SelfTest, now: Ms) -> Attested {
         let attested = self.examine(agent, test);
@@ -39,12 +49,13 @@ impl Mesh {
     /// Evaluates a self-test without changing any state.
     ///
     /// Successful probes of other targets count in the agent's favour. Failed ones do not count
-    /// against it while enough canaries respond, because those targets may share a fault.
+    /// against it while enough or all of its canaries respond, because those targets may share a fault.
     #[must_use]
     pub fn examine(&self, agent: &str, test: &SelfTest) -> Attested {
-        if test.lag >= LAG_THRESHOLD {
-            return Attested::Bad(Fault::Lag);
-        }
+        examine(self, agent, test).into()
+    }
+
+    fn examine_network(&self, agent: &str, test: &SelfTest) -> Attested {
         let valid = self.valid_canaries(agent);
         let asked = (test.asked & valid).count_ones();
         let answered = (test.asked & test.answered & valid).count_ones();
@@ -57,7 +68,8 @@ impl Mesh {
         let peers_ok = test.peers_ok.min(test.peers);
         let is_cut_off = has_peers && peers_ok.saturating_mul(2) < test.peers;
         let is_clean = answered.saturating_mul(5) >= asked.saturating_mul(4);
-        let is_bad = !canaries_pass && reached.saturating_mul(2) < tested;
+        let is_mostly_reached = canaries_pass || reached.saturating_mul(2) >= tested;
+        let is_bad = !is_mostly_reached && (asked == 0 || answered < asked);
         if is_bad || (is_cut_off && asked > 0 && !is_clean) {
             return Attested::Bad(Fault::SelfTest);
         }
@@ -66,7 +78,8 @@ impl Mesh {
         } else {
             0
         };
-        if tested.saturating_add(peers) < MIN_RESPONDERS {
+        let covered = if is_mostly_reached { tested } else { reached };
+        if covered.saturating_add(peers) < MIN_RESPONDERS {
             Attested::Weak
         } else {
             Attested::Full

@@ -1,4 +1,6 @@
-//! Tells whether an agent that is short of CPU, but still has its vote, may have made a probe slow.
+//! Tells whether an agent that is short of CPU, or whose network fails, may have made a probe slow.
+
+use model::verdict::Fault;
 
 use super::Mesh;
 use crate::Ms;
@@ -27,6 +29,10 @@ impl Strain {
 
 impl Mesh {
     pub(crate) fn may_have_delayed(&self, agent: &str, took: Ms) -> bool {
+        if self.fault(agent) == Some(Fault::SelfTest) {
+            return true;
+        }
+
         let lag = self.members.get(agent).map_or(0, |it| it.strain.lag);
         lag >= MIN_LAG && took < lag.saturating_mul(WAITS_PER_PROBE)
     }

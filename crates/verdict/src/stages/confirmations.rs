@@ -132,7 +132,7 @@ impl Confirmations {
         self.pace.allows_at(&view, is_waiting)
     }
 
-    fn ask_later(&mut self, index: usize, when: Ms) {
+    pub(crate) fn ask_later(&mut self, index: usize, when: Ms) {
         let is_soon = |(then, planned): &(Ms, usize)| *planned == index && *then <= when;
         if !self.due.iter().any(is_soon) {
             self.due.push((when, index));
@@ -173,7 +173,6 @@ impl Confirmations {
         if view.policy.rule.is_some() || view.in_maintenance {
             return;
         }
-        let agent = &view.panel.witnesses()[index].agent;
         let is_asked = self.asked.get(&index).and_then(|it| it.until) > Some(now);
         // Keep an agent's probes at least `RETRY_DELAY` apart.
         let began = self.probed_at(view, index);
@@ -183,7 +182,7 @@ impl Confirmations {
             self.ask_later(index, earliest);
             return;
         }
-        if is_asked || view.mesh.fault(agent).is_some() || now < self.backoff.paused_until {
+        if is_asked || view.faulty() >> index & 1 == 1 || now < self.backoff.paused_until {
             return;
         }
         let is_affordable = self.budget.available_at(allowance(view), is_urgent(view)) <= now;

@@ -33,9 +33,10 @@ mod vote;
 
 use model::Reason;
 
+use crate::excuse::{Examination, Excuse, HostFacts};
 use crate::labels::Cause;
 use crate::witness::Set;
-use crate::{Attested, Ms, Policy, Seen};
+use crate::{Ms, Policy, Seen};
 pub(crate) use addresses::{AddressResults, Addresses, report_period};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
 pub(crate) use classify::classify;
@@ -132,7 +133,14 @@ impl Results {
     }
 
     /// Holds a failure or refusal until its self-test arrives.
-    pub(crate) fn hold(&mut self, index: usize, observations: Observations, seen: &Seen, now: Ms) {
+    pub(crate) fn hold(
+        &mut self,
+        index: usize,
+        observations: Observations,
+        seen: &Seen,
+        host: HostFacts,
+        now: Ms,
+    ) {
         let ballot = &mut self.ballots[index];
         ballot.is_failing = observations.iter().flatten().any(|it| it.is_fail());
         let unsettled = ballot.unsettled_or_default();
@@ -144,28 +152,21 @@ impl Results {
             seq: seen.seq,
             observations,
             time: (seen.began, now),
+            host,
             is_confirmation_handled: false,
             retry_after: seen.retry_after,
             until: now + SELF_TEST_TIMEOUT,
         });
     }
 
-    /// Records a self-test. Returns the failure that it turns into a vote, if any.
+    /// Records a self-test. Returns the failure that was waiting for it, with its excuse.
     pub(crate) fn attest(
         &mut self,
         index: usize,
         seq: u64,
-        test: Attested,
+        test: Examination,
         now: Ms,
-    ) -> Option<Pending> {
-        let is_bad = matches!(test, Attested::Bad(_));
-        if is_bad {
-            // Failures that earlier self-tests have confirmed remain evidence.
-            let votes = self.ballots.votes(index).iter();
-            let confirmed = votes.filter_map(Vote::last_fail).max();
-            self.samples
-                .retain(|it| usize::from(it.agent) != index || Some(it.began) <= confirmed);
-        }
+    ) -> Option<(Pending, Option<Excuse>)> {
         let unsettled = self.ballots[index].unsettled_or_default();
         let pending = unsettled.pending.take_if(|it| it.seq == seq);
         if pending.is_none() {
@@ -173,12 +174,34 @@ impl Results {
             if unsettled.early.len() > MAX_EARLY_SELF_TESTS {
                 unsettled.early.remove(0);
             }
-        } else if is_bad {
-            self.ballots[index].is_abstaining = true;
-            let votes = self.ballots.votes_mut(index).iter_mut();
-            votes.for_each(Vote::clear_connected_failures);
         }
-        pending.filter(|_| !is_bad)
+
+        let host = pending
+            .as_ref()
+            .map(|pending| pending.host)
+            .unwrap_or_default();
+        let excuse = |observation: &Observation| test.excuse(observation.error()?.1, &host);
+        // Failures that earlier self-tests have confirmed remain evidence.
+        let votes = self.ballots.votes(index).iter();
+        let confirmed = votes.filter_map(Vote::last_fail).max();
+        if test.is_bad() {
+            self.samples.retain(|sample| {
+                usize::from(sample.agent) != index
+                    || Some(sample.began) <= confirmed
+                    || excuse(&sample.observation).is_none()
+            });
+        }
+
+        let pending = pending?;
+        let excuse = pending.observations.iter().flatten().find_map(excuse);
+        Some((pending, excuse))
+    }
+
+    /// Withdraws an agent's votes until its next usable result.
+    pub(crate) fn abstain(&mut self, index: usize) {
+        self.ballots[index].is_abstaining = true;
+        let votes = self.ballots.votes_mut(index).iter_mut();
+        votes.for_each(Vote::clear_connected_failures);
     }
 
     /// Counts a slot that an agent skipped after a 503 as another failure, unless some agent has

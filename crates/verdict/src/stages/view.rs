@@ -89,7 +89,7 @@ impl View<'_> {
     }
 
     pub(crate) fn faulty(&self) -> Set {
-        self.witnesses.faulty(self.mesh)
+        self.witnesses.faulty(self.ballots, self.mesh)
     }
 
     pub(crate) fn available(&self) -> Set {

@@ -4,12 +4,15 @@ pub(crate) mod singled_out;
 
 use std::cell::Cell;
 
+use model::verdict::Fault;
+
 use super::evidence::{Ballots, Observation, Vote};
+use crate::excuse::{removes_vote, without_vote};
 use crate::stand_ins::Steps;
 use crate::witness::Set;
-use crate::{Mesh, Ms, Panel, Policy, Witness};
+use crate::{Mesh, Ms, Panel, Policy};
 
-/// An agent that has been silent for this long has *departed*.
+/// An agent that has been silent, or without usable results, for this long has *departed*.
 pub const DEPARTURE_TIMEOUT: Ms = 300_000;
 
 /// Panels with more independent witnesses than this always need a quorum. If most of their agents
@@ -29,6 +32,18 @@ enum Turnout {
     Single(Option<Ms>),
 }
 
+/// The agents with faults, as of one [`Mesh::version`].
+#[derive(Debug, Clone, Copy, Default)]
+struct Faults {
+    version: Option<u64>,
+    /// The agents none of whose results count.
+    excluded: Set,
+    /// The agents that fail their self-tests.
+    cut_off: Set,
+    /// The latest result of [`Witnesses::faulty`].
+    without_vote: Set,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Witnesses {
     pub(crate) panel: Panel,
@@ -38,8 +53,7 @@ pub(crate) struct Witnesses {
     pub(crate) ignores_slowness: bool,
     /// The steps whose faults these agents cannot end. It is empty unless they are stand-ins.
     pub(crate) unjudged_steps: Steps,
-    /// The agents that may not vote, with the [`Mesh::version`] for which that holds.
-    faulty: Cell<(Option<u64>, Set)>,
+    faults: Cell<Faults>,
     turnout: Turnout,
     pub(crate) singled_out: singled_out::SingledOut,
     /// The agents that do not count as witnesses at present, because they are singled out.
@@ -55,28 +69,37 @@ pub(crate) struct Witnesses {
 impl Witnesses {
     /// Sets the panel, and returns the previous one.
     pub(crate) fn replace(&mut self, panel: Panel) -> Panel {
-        self.faulty.take();
+        self.faults.take();
         self.blocked = 0;
         std::mem::replace(&mut self.panel, panel)
     }
 
     /// Returns the agents that may not vote.
-    pub(crate) fn faulty(&self, mesh: &Mesh) -> Set {
-        let (cached_version, faulty) = self.faulty.get();
-        if cached_version == Some(mesh.version()) {
-            return faulty;
+    pub(crate) fn faulty(&self, ballots: &Ballots, mesh: &Mesh) -> Set {
+        let mut faults = self.faults.get();
+        if faults.version != Some(mesh.version()) {
+            let having = |is_fault: fn(Fault) -> bool| {
+                let members = self.panel.members(self.panel.all());
+                let found =
+                    members.filter(|(_, witness)| mesh.fault(&witness.agent).is_some_and(is_fault));
+                found.fold(0, |set, (index, _)| set | 1 << index)
+            };
+            faults.version = Some(mesh.version());
+            faults.excluded = having(removes_vote);
+            faults.cut_off = having(|fault| fault == Fault::SelfTest);
         }
-        let is_faulty =
-            |(index, w): (usize, &Witness)| u64::from(mesh.fault(&w.agent).is_some()) << index;
-        let members = self.panel.members(self.panel.all());
-        let faulty = members.map(is_faulty).fold(0, |all, one| all | one);
-        self.faulty.set((Some(mesh.version()), faulty));
-        faulty
+
+        faults.without_vote = faults.excluded;
+        if faults.cut_off != 0 {
+            faults.without_vote |= without_vote(faults.cut_off, !faults.cut_off, ballots);
+        }
+        self.faults.set(faults);
+        faults.without_vote
     }
 
     /// Returns the latest result of [`Self::faulty`], for callers that have no mesh.
     pub(crate) fn last_faulty(&self) -> Set {
-        self.faulty.get().1
+        self.faults.get().without_vote
     }
 
     pub(crate) fn quorum(&self, policy: &Policy) -> u32 {
@@ -112,10 +135,13 @@ impl Witnesses {
         mesh: &Mesh,
         now: Ms,
     ) -> Set {
-        let faulty = self.faulty(mesh);
+        let faulty = self.faulty(ballots, mesh);
         let is_long_ago = |at| at + DEPARTURE_TIMEOUT <= now;
         let members = self.panel.members(faulty);
-        let departed = members.filter(|(_, it)| mesh.heard_at(&it.agent).is_some_and(is_long_ago));
+        let departed = members.filter(|(_, witness)| {
+            let times = [mesh.heard_at(&witness.agent), mesh.since(&witness.agent)];
+            times.into_iter().flatten().any(is_long_ago)
+        });
         let blocked = self.singled_out.update(&self.panel, ballots);
         self.blocked = if self.has_default_quorum(policy) {
             blocked
@@ -142,13 +168,16 @@ impl Witnesses {
 
     /// Returns the agents that are healthy and whose last result, if any, was usable.
     pub(crate) fn available(&self, ballots: &Ballots, mesh: &Mesh) -> Set {
-        !self.blocked & !self.faulty(mesh) & ballots.set_of(|index| !ballots[index].is_abstaining)
+        !self.blocked
+            & !self.faulty(ballots, mesh)
+            & ballots.set_of(|index| !ballots[index].is_abstaining)
     }
 
     /// Returns whether `live` is a large enough part of the panel to decide without the others.
     /// Healthy agents that cannot probe this target do not count as missing.
     pub(crate) fn represents_panel(&self, live: Set, ballots: &Ballots, mesh: &Mesh) -> bool {
-        let expected = (self.available(ballots, mesh) | self.faulty(mesh)) & self.panel.expected();
+        let expected =
+            (self.available(ballots, mesh) | self.faulty(ballots, mesh)) & self.panel.expected();
         let missing = (expected & !live).count_ones();
         live != 0 && missing <= MAX_MISSING_AGENTS.max(live.count_ones())
     }

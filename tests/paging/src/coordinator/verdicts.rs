@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use alerting::internal::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
 use verdict::internal::{
-    AddressReport, ProbeResult, Timing, handle_result, handle_slow_probe, overdue_evidence,
-    restore_agent, unserved_since,
+    AddressReport, ProbeResult, SelfTestResult, Timing, handle_result, handle_self_test,
+    handle_slow_probe, has_lost_route, overdue_evidence, removes_vote, restore_agent,
+    unserved_since,
 };
 use verdict::{Ask, Call, Evaluator, Mesh, Policy, Seen, Transition, Witness};
 
@@ -125,12 +126,12 @@ impl Verdicts {
                 handle_result(
                     &mut evaluator,
                     &mut self.mesh,
-                    result(agent, seen, true),
+                    result(agent, upload, true),
                     *at,
                 );
                 if has_failed(seen) {
-                    let attested = self.mesh.examine(agent, &upload.self_test);
-                    evaluator.handle_attestation(agent, seen.seq, attested, &self.mesh, *at);
+                    let test = self_test(agent, upload, true);
+                    handle_self_test(&mut evaluator, &mut self.mesh, test, *at);
                 }
             }
             evaluator.end_replay(&entry.transitions, now);
@@ -223,14 +224,9 @@ impl Verdicts {
     pub(super) fn handle_result(&mut self, index: usize, agent: usize, upload: Upload, now: Ms) {
         let (name, seen) = (AGENTS[agent].0, &upload.seen);
         self.evaluate(index, |evaluator, mesh| {
-            handle_result(evaluator, mesh, result(name, seen, false), now);
+            handle_result(evaluator, mesh, result(name, &upload, false), now);
             if has_failed(seen) {
-                let attested = if evaluator.awaits(name, seen.seq) {
-                    mesh.attest(name, &upload.self_test, now)
-                } else {
-                    mesh.examine(name, &upload.self_test)
-                };
-                evaluator.handle_attestation(name, seen.seq, attested, mesh, now);
+                handle_self_test(evaluator, mesh, self_test(name, &upload, false), now);
             }
         });
         self.entries[index].evidence.push((agent, upload, now));
@@ -284,6 +280,7 @@ impl Verdicts {
             has_reporting_agent: has_live_agent,
             overdue: overdue_evidence(evaluator),
             unserved_since: unserved_since(evaluator),
+            has_lost_route: has_lost_route(evaluator),
         })
     }
 
@@ -316,20 +313,34 @@ impl Verdicts {
                 is_dns_failing: Some(false),
                 fault: (self.mesh.fault(name), self.mesh.since(name)),
                 is_connected: *link == Link::Connected,
-                is_voting: is_alive && self.mesh.fault(name).is_none(),
+                is_voting: is_alive && !self.mesh.fault(name).is_some_and(removes_vote),
             }
         }))
     }
 }
 
 /// The histories have no addresses and no round trips, like a probe through a proxy.
-fn result<'a>(agent: &'a str, seen: &'a Seen, is_replayed: bool) -> ProbeResult<'a> {
+fn result<'a>(agent: &'a str, upload: &'a Upload, is_replayed: bool) -> ProbeResult<'a> {
     ProbeResult {
         agent,
-        seen,
-        http_status: status(seen),
+        seen: &upload.seen,
+        http_status: status(&upload.seen),
+        host: upload.host,
         addresses: AddressReport::default(),
         timing: Some(Timing::default()),
+        is_replayed,
+    }
+}
+
+const fn self_test<'a>(
+    agent: &'a str,
+    upload: &'a Upload,
+    is_replayed: bool,
+) -> SelfTestResult<'a> {
+    SelfTestResult {
+        agent,
+        of_seq: upload.seen.seq,
+        test: &upload.self_test,
         is_replayed,
     }
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use alerting::internal::Trouble as Warning;
 use api_types::internal::HostFault;
 use model::verdict::{Fault, Verdict};
+use verdict::internal::Excuse;
 
 use super::Order;
 use crate::history::{Channel, Step, Target};
@@ -78,11 +79,24 @@ const fn for_warning(warning: Warning) -> &'static [Trouble] {
         Warning::Silence => &[Trouble::Stopped],
         Warning::Loss => &[Trouble::Lossy],
         Warning::Dns => &[Trouble::SlowResolver, Trouble::DeadResolver],
+        Warning::Canaries => &[Trouble::CanariesBlocked],
         Warning::Disk => &[Trouble::FailedDisk],
         Warning::Proxy => &[Trouble::DeadProxy],
         Warning::Route => &[Trouble::LostVpn],
         Warning::Stalls => &[Trouble::Swapping],
         Warning::Identity => &[Trouble::Copied],
+    }
+}
+
+const fn for_excuse(excuse: Excuse) -> &'static [Trouble] {
+    match excuse {
+        Excuse::CutOff => &[Trouble::Offline, Trouble::CanariesBlocked, Trouble::Inside],
+        Excuse::Lag => &[Trouble::Overloaded],
+        Excuse::Stall => &[Trouble::Swapping],
+        Excuse::SlowResolver => &[Trouble::SlowResolver],
+        Excuse::NoRoute => &[Trouble::NeverHadIpv4, Trouble::LostIpv4],
+        Excuse::LostRoute => &[Trouble::LostVpn],
+        Excuse::Copy => &[Trouble::Copied],
     }
 }
 
@@ -127,11 +141,8 @@ impl Response {
 
 impl Distraction {
     pub(super) fn all() -> BTreeSet<Self> {
-        let mut troubles = vec![
-            Trouble::NoCanaries,
-            Trouble::PreviousRelease,
-            Trouble::Inside,
-        ];
+        let mut troubles = vec![Trouble::NoCanaries, Trouble::PreviousRelease];
+        troubles.extend(Excuse::ALL.into_iter().flat_map(for_excuse));
         troubles.extend(Fault::ALL.iter().flat_map(|fault| for_fault(*fault)));
         troubles.extend(
             HostFault::ALL

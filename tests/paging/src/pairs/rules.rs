@@ -12,7 +12,7 @@ use crate::{SECOND, START};
 /// How many seconds later than without the distraction a page may come.
 const MAX_DELAY: u64 = INTERVAL + 30;
 /// How many seconds two accounts of a start or an end may differ. Accounts round to seconds.
-const TOLERANCE: u64 = INTERVAL + 2;
+pub(super) const TOLERANCE: u64 = INTERVAL + 2;
 
 type Breach = String;
 
@@ -65,12 +65,17 @@ pub(super) fn check_no_false_recovery(account: &Account) -> Result<(), Breach> {
     Ok(())
 }
 
-/// Rules 1 to 3: the fault is told as it is without the distraction.
-pub(super) fn compare(pair: &Pair, account: &Account, expected: &Account) -> Result<(), Breach> {
+/// Rules 1 to 3: the fault is told as it is without the distraction. Times may differ by `tolerance`.
+pub(super) fn compare(
+    pair: &Pair,
+    account: &Account,
+    expected: &Account,
+    tolerance: u64,
+) -> Result<(), Breach> {
     let expected_page = page(expected).ok_or("no page even without the distraction")?;
     check_page(pair, account, expected_page)?;
     check_no_false_recovery(account)?;
-    check_times(pair, account, expected)
+    check_times(pair, account, expected, tolerance)
 }
 
 /// Rules 1 and 2: the page comes in time, and names the same error and no fact of another monitor.
@@ -102,7 +107,12 @@ fn check_page(pair: &Pair, account: &Account, expected: &Message) -> Result<(), 
 }
 
 /// Rule 3: the report has the same start and end, and the resolution and the public page agree with it.
-fn check_times(pair: &Pair, account: &Account, expected: &Account) -> Result<(), Breach> {
+fn check_times(
+    pair: &Pair,
+    account: &Account,
+    expected: &Account,
+    tolerance: u64,
+) -> Result<(), Breach> {
     let mut expected = reported(expected).ok_or("no outage even without the distraction")?;
     let outage = reported(account).ok_or("no outage in the report")?;
     // Maintenance is no downtime, although the resolution dates the problem from its first failure.
@@ -111,7 +121,7 @@ fn check_times(pair: &Pair, account: &Account, expected: &Account) -> Result<(),
         muted = FAULT_START + INTERRUPTION - expected.start;
         expected.start += muted;
     }
-    let differ = |one: u64, other: u64| one.abs_diff(other) > TOLERANCE;
+    let differ = |one: u64, other: u64| one.abs_diff(other) > tolerance;
     if differ(outage.start, expected.start) || differ(outage.end, expected.end) {
         return Err(format!("other times: {outage:?} instead of {expected:?}"));
     }

@@ -1,6 +1,6 @@
 //! The agents: their probes, their pauses, and the results that they buffer.
 
-use model::{Outcome, Reason};
+use verdict::internal::HostFacts;
 use verdict::{Ask, Seen, SelfTest};
 
 use super::{Event, World};
@@ -97,7 +97,7 @@ impl World {
         let generation = server.generation;
         let list = server.rewordings * u32::from(server.target == Target::Reworded);
         let mut seen = self.probe(monitor, agent, ask, is_extra);
-        self.disturb(&mut seen, monitor, agent);
+        let host = self.disturb(&mut seen, monitor, agent);
         let (prober, took) = (&mut self.probers[monitor][agent], seen.took);
         if ask.is_none() {
             (prober.probed_at, prober.busy_until) = (now, now + took);
@@ -109,6 +109,7 @@ impl World {
             generation,
             tool_list: seen.outcome.reason().is_none().then_some(list),
             is_extra,
+            host,
             self_test: self.self_test(agent, &seen),
             seen,
         };
@@ -171,8 +172,9 @@ impl World {
         seen
     }
 
-    /// Applies what the agent's host and the monitor's obstacle do to a probe.
-    fn disturb(&mut self, seen: &mut Seen, monitor: usize, agent: usize) {
+    /// Applies what the agent's host and the monitor's obstacle do to a probe, and returns what the
+    /// agent reports about its host.
+    fn disturb(&mut self, seen: &mut Seen, monitor: usize, agent: usize) -> HostFacts {
         let (server, host) = (&self.truth.monitors[monitor], self.truth.hosts[agent]);
         if let Some(obstacle) = server.obstacle {
             agents::obstruct(seen, obstacle);
@@ -180,10 +182,12 @@ impl World {
 
         // The histories have no trouble, and must keep their random numbers.
         let roll = host.trouble.map_or(0, |_| self.rng.u8(..100));
-        if host.disturb(seen, server.breakage, roll).is_some() {
-            let reason = Reason::ProberInternal;
-            seen.outcome = Outcome::Inconclusive { reason };
-        }
+        let circumstance = host.disturb(seen, server.breakage, roll);
+        host.report(
+            seen,
+            circumstance,
+            self.truth.agents[agent] == Link::Connected,
+        )
     }
 
     fn self_test(&self, agent: usize, seen: &Seen) -> SelfTest {
@@ -198,6 +202,10 @@ impl World {
             generation: self.truth.monitors[monitor].generation,
             tool_list: None,
             is_extra: false,
+            host: HostFacts {
+                is_unproven_copy: true,
+                ..HostFacts::default()
+            },
             self_test: self.self_test(agent, &seen),
             seen,
         };

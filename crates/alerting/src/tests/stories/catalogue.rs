@@ -168,6 +168,7 @@ fn no_agent(findings: &mut Findings, _: i64, _: u64) {
         has_reporting_agent: false,
         overdue: None,
         unserved_since: None,
+        has_lost_route: false,
     });
 }
 

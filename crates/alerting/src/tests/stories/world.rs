@@ -194,6 +194,7 @@ impl World {
                         agent,
                         seen: &seen,
                         http_status: None,
+                        host: verdict::internal::HostFacts::default(),
                         addresses,
                         timing: Some(network.timing()),
                         is_replayed: false,

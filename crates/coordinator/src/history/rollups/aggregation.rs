@@ -9,6 +9,7 @@ use prost::Message as _;
 use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
 use store::{EvidenceKey, History as _, Kept, RollupKey, Store as _, StoreError};
+use verdict::internal::HostFacts;
 use window::{Counted, Level, MissedReason, Rollup};
 
 use super::timestamps::{TimestampResolver, by_age};
@@ -16,6 +17,7 @@ use super::{PAGE_SIZE, Sources};
 use crate::base::gate_slots;
 use crate::base::latencies::ParsedWindows;
 use crate::ingest::ledger::is_window;
+use crate::status::excuses::host_facts;
 
 /// Maximum number of rollups buffered before they are written.
 const MAX_BUFFERED_ROLLUPS: usize = 10_000;
@@ -53,7 +55,7 @@ pub(super) struct Aggregator<'a> {
     /// The time of each outcome in seconds since the Unix epoch, by spool and sequence number.
     outcome_times: BTreeMap<(usize, u64), u64>,
     /// The counted failures whose self-test has not been read, by spool and sequence number.
-    failures: BTreeMap<(usize, u64), (Key, Reason)>,
+    failures: BTreeMap<(usize, u64), (Key, Reason, HostFacts)>,
     rollups: HashMap<Key, Rollup, RandomState>,
 }
 
@@ -168,10 +170,12 @@ impl<'a> Aggregator<'a> {
         }
     }
 
-    /// Counts a failure as inconclusive instead, if the agent's self-test failed too.
+    /// Counts a failure as inconclusive instead, if the agent's self-test excuses it.
     fn self_test(&mut self, origin: Origin<'_>, test: &v1::Attestation) {
-        if let Some((key, reason)) = self.failures.remove(&(origin.spool, test.of_seq))
-            && (self.sources.is_failed_self_test)(&origin.batch.provenance.agent, test)
+        if let Some((key, reason, host)) = self.failures.remove(&(origin.spool, test.of_seq))
+            && (self.sources.examine)(&origin.batch.provenance.agent, test)
+                .excuse(reason, &host)
+                .is_some()
             && let Some(rollup) = self.rollups.get_mut(&key)
         {
             rollup
@@ -238,8 +242,10 @@ impl<'a> Aggregator<'a> {
             rollup.add_outcome(&found, outcome.total_us);
             if let Outcome::Failed(failure) = found {
                 let key = (monitor, origin.region, self.level.begin(at));
-                self.failures
-                    .insert((origin.spool, seq), (key, failure.reason));
+                self.failures.insert(
+                    (origin.spool, seq),
+                    (key, failure.reason, host_facts(outcome, at_ms)),
+                );
             }
         }
         Ok(())

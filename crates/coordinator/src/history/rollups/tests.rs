@@ -376,7 +376,7 @@ async fn rolls_up_a_shard_only_once_it_is_owned() {
         store: &store,
         intervals: &budgets,
         admission: &Admission::default(),
-        is_failed_self_test: &|_, _| false,
+        examine: &|_, _| verdict::Attested::Full.into(),
     };
     let shard = docs().shard();
     for (shards, rows) in [([shard ^ 1].into(), 0), ([shard ^ 1, shard].into(), 1)] {

@@ -205,14 +205,13 @@ impl Watcher {
         (!fixes.is_empty()).then(|| fixes.join("; "))
     }
 
-    /// Returns why this agent has no vote on any monitor, with the fix.
+    /// Returns why this agent's results may count for no monitor, with the fix.
     fn absence(&self) -> Option<String> {
         let program = self.program();
         match self.fault {
             _ if self.is_locked => Some(
                 "locked, because its state directory was copied; stop the copy, and run `parallax agents confirm`".to_owned(),
             ),
-            Some(Fault::Lag) if self.settings.has(HostFault::Stalls) => Some(STALLS.to_owned()),
             Some(Fault::Quarantined) => {
                 Some("quarantined; restore the vote with `parallax agents confirm`".to_owned())
             }

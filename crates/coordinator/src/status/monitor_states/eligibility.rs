@@ -1,7 +1,8 @@
 //! The facts about agents and verdicts that decide whether a stored probe counts towards an SLO.
 
 use rpc::v1;
-use verdict::{AgentChange, Attested, SelfTest};
+use verdict::internal::{Examination, examine};
+use verdict::{AgentChange, SelfTest};
 
 use super::{MonitorStates, State};
 
@@ -38,9 +39,8 @@ impl MonitorStates {
         log.into()
     }
 
-    /// Returns whether a self-test shows that the agent itself was faulty.
-    pub(crate) fn is_failed_self_test(&self, agent: &str, record: &v1::Attestation) -> bool {
-        let attested = self.lock().mesh.examine(agent, &self_test(record));
-        matches!(attested, Attested::Bad(_))
+    /// Returns what a stored self-test shows about its agent.
+    pub(crate) fn examine(&self, agent: &str, record: &v1::Attestation) -> Examination {
+        examine(&self.lock().mesh, agent, &self_test(record))
     }
 }

@@ -18,6 +18,7 @@ use super::{MonitorEntry, MonitorStates, RecordContext, address_report, monitor_
 use crate::base::clock::unix_ms;
 use crate::base::gate_slots;
 use crate::base::latencies::{has_latency, phase_times};
+use crate::status::excuses::host_facts;
 use crate::status::failures::Example;
 
 impl MonitorStates {
@@ -76,6 +77,7 @@ impl MonitorStates {
             agent,
             seen: &seen,
             http_status: http_status(record),
+            host: host_facts(record, began),
             addresses: address_report::of(record, &seen),
             timing: (!gate_slots::is_extra(record.slot)).then(|| timing(record)),
             is_replayed: context.is_replayed,

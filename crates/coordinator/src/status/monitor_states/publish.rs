@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
-use verdict::internal::{finding_list, overdue_evidence, unserved_since};
+use verdict::internal::{finding_list, has_lost_route, overdue_evidence, unserved_since};
 
 use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates, State, widgets};
@@ -27,6 +27,7 @@ impl State {
             lead_in: lead_in(&standing.evidence),
             overdue: overdue_evidence(evaluator),
             unserved_since: unserved_since(evaluator),
+            has_lost_route: has_lost_route(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

@@ -21,7 +21,7 @@ fn documented_self_test_table_matches_the_code() {
             match mesh.examine("agent", &test) {
                 Attested::Full => "counts",
                 Attested::Weak => "counts weakly",
-                Attested::Bad(_) => "no vote",
+                Attested::Bad(_) => "excused",
             }
         };
         let name = match asked {

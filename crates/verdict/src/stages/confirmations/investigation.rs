@@ -205,15 +205,15 @@ impl Confirmations {
             Round::Isolated
         };
         let wave = open.onset.wave;
-        let candidates = view.set_of(|index| {
-            let agent = &view.panel.witnesses()[index].agent;
-            // A probe from just before the wave shows nothing about it, so that agent is asked
-            // too.
-            let began = view.ballots.began(index);
-            let is_late =
-                began.is_none_or(|began| began < wave || now.saturating_sub(began) > RETRY_DELAY);
-            index != from && view.mesh.fault(agent).is_none() && is_late
-        });
+        let candidates = !view.faulty()
+            & view.set_of(|index| {
+                // A probe from just before the wave shows nothing about it, so that agent is asked
+                // too.
+                let began = view.ballots.began(index);
+                let is_late = began
+                    .is_none_or(|began| began < wave || now.saturating_sub(began) > RETRY_DELAY);
+                index != from && is_late
+            });
         let quorum = usize::try_from(view.quorum()).unwrap_or(0);
         let chosen = if !is_shared {
             // Usually a single probe was lost. These agents plus the failing one exceed the quorum

@@ -9,8 +9,9 @@ use model::{Outcome, Reason};
 
 use super::latency::Latency;
 use super::vote::{Observation, Vote};
+use crate::Ms;
+use crate::excuse::{Examination, HostFacts, PreviousRoute};
 use crate::witness::Set;
-use crate::{Attested, Ms};
 
 /// A failed probe that is waiting for its self-test.
 #[derive(Debug, Clone)]
@@ -18,6 +19,7 @@ pub(crate) struct Pending {
     pub(crate) seq: u64,
     pub(crate) observations: Observations,
     pub(crate) time: ProbeTime,
+    pub(crate) host: HostFacts,
     /// Whether this failure has already triggered confirmations, or needs none.
     pub(crate) is_confirmation_handled: bool,
     /// The pause that the target requested.
@@ -54,7 +56,7 @@ pub(crate) struct Ballot {
 pub(crate) struct Unsettled {
     pub(crate) pending: Option<Pending>,
     /// Self-tests that arrived before their failures, as (sequence number, result, arrival time).
-    pub(crate) early: Vec<(u64, Attested, Ms)>,
+    pub(crate) early: Vec<(u64, Examination, Ms)>,
     /// Start of the last probe, if that probe did not succeed.
     pub(crate) began: Option<Ms>,
     /// Start of a running probe that is taking much longer than usual.
@@ -64,6 +66,8 @@ pub(crate) struct Unsettled {
     pub(crate) unavailable_until: Option<Ms>,
     /// Since when a fault of the agent's host has made every probe inconclusive.
     pub(crate) unable_since: Option<Ms>,
+    /// The start of the first of the latest probes in a row for which the host had lost its route.
+    pub(crate) route_lost_since: Option<Ms>,
 }
 
 impl Ballot {
@@ -89,6 +93,23 @@ impl Ballot {
 
     pub(crate) fn unable_since(&self) -> Option<Ms> {
         self.unsettled.as_ref()?.unable_since
+    }
+
+    /// Returns the time from the first to the latest probe for which the host had lost its route.
+    pub(crate) fn route_lost_for(&self) -> Option<Ms> {
+        let unsettled = self.unsettled.as_ref()?;
+        unsettled.began?.checked_sub(unsettled.route_lost_since?)
+    }
+
+    /// Records whether the host had lost its route for the probe that started at `began`.
+    pub(crate) fn record_route(&mut self, host: &HostFacts, began: Ms) {
+        if host.unsent == Some(PreviousRoute::Lost) {
+            self.unsettled_or_default()
+                .route_lost_since
+                .get_or_insert(began);
+        } else if let Some(unsettled) = &mut self.unsettled {
+            unsettled.route_lost_since = None;
+        }
     }
 
     /// Returns the unsettled state, creating it if necessary.

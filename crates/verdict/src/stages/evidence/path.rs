@@ -246,7 +246,10 @@ impl Path {
         let interval = interval.max(1);
         let before = *self;
         let signs = self.count_signs_of_loss(timing, is_strained);
-        self.record_loss(outcome, signs, interval);
+        // A timeout that the agent may have caused is no sign of loss.
+        if !(is_strained && outcome.reason().is_some_and(model::Reason::is_timeout)) {
+            self.record_loss(outcome, signs, interval);
+        }
         if let Some(us) = timing.round_trip_us {
             let gauge = &mut self.round_trip;
             gauge.record(us, SHARED_MARGIN, interval);

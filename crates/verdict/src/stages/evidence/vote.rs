@@ -302,6 +302,11 @@ impl Vote {
         }
     }
 
+    /// Returns when the vote was received, if it exists.
+    pub(crate) fn received(&self) -> Option<Ms> {
+        (self.observation != Observation::Nothing).then_some(self.received)
+    }
+
     /// Returns when the vote was last received or extended.
     pub(crate) fn refreshed_at(&self) -> Ms {
         let skipped_at = self.history.as_ref().map_or(0, |it| it.skipped_at);

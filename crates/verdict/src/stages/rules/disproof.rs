@@ -7,6 +7,7 @@ use model::verdict::Verdict;
 
 use super::majority::is_most;
 use super::singled_out::MIN_OVERLAP;
+use crate::excuse::Canaries;
 use crate::transition::lateness::{is_late, is_past_outage};
 use crate::{Evidence, Ms, Seen, Transition};
 
@@ -43,6 +44,9 @@ struct Absent {
     agent: String,
     /// The starts of its first and its latest successful probe.
     successes: Option<(Ms, Ms)>,
+    /// When it first reached its canaries after the first failure. An agent that has canaries must show
+    /// that, because it may have been cut off together with the server.
+    connected_at: Option<Ms>,
 }
 
 impl Outage {
@@ -55,6 +59,7 @@ impl Outage {
         let absent = evidence.abstaining.iter().map(|entry| Absent {
             agent: entry.agent.clone(),
             successes: None,
+            connected_at: None,
         });
         Some(Box::new(Self {
             first: latest.saturating_sub(evidence.span_ms),
@@ -81,7 +86,8 @@ impl Outage {
         let served = self
             .absent
             .iter()
-            .filter(move |absent| absent.successes.is_some_and(covers));
+            .filter(move |absent| absent.successes.is_some_and(covers))
+            .filter(|absent| absent.connected_at.is_some_and(|at| at <= self.latest));
         served.map(|absent| absent.agent.as_str())
     }
 }
@@ -118,7 +124,7 @@ impl Disproof {
     }
 
     /// Records a result, however old it is.
-    pub(crate) fn track(&mut self, agent: &str, seen: &Seen, now: Ms) {
+    pub(crate) fn track(&mut self, agent: &str, seen: &Seen, canaries: Canaries, now: Ms) {
         let Some(outage) = &mut self.0 else {
             return;
         };
@@ -138,6 +144,14 @@ impl Disproof {
                 if absent.agent != agent {
                     return true;
                 }
+                let connected_at = match canaries {
+                    Canaries::Failed if began <= outage.latest => return false,
+                    Canaries::Absent => Some(began),
+                    Canaries::Passed(at) if at >= outage.first => Some(at),
+                    Canaries::Passed(_) | Canaries::Failed | Canaries::Unreported => None,
+                };
+                absent.connected_at = absent.connected_at.or(connected_at);
+
                 // Only a backlog shows that the agent has been probing all along.
                 let has_probed = absent.successes.is_some() || is_late(seen, now);
                 let (first, latest) = absent.successes.unwrap_or((began, outage.first));

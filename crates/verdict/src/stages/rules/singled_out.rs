@@ -103,11 +103,11 @@ fn is_silent(view: &View, index: usize) -> bool {
     view.mesh.fault(&view.panel.witnesses()[index].agent) == Some(Fault::Silent)
 }
 
-/// Returns the agents that are not singled out, and have no fault other than silence.
+/// Returns the agents that are not singled out, and have no fault that affects a success.
 fn trusted(view: &View) -> Set {
     let fault = |index: usize| view.mesh.fault(&view.panel.witnesses()[index].agent);
     !view.witnesses.blocked
-        & view.set_of(|index| matches!(fault(index), None | Some(Fault::Silent)))
+        & view.set_of(|index| matches!(fault(index), None | Some(Fault::Silent | Fault::Lag)))
 }
 
 /// Returns the start of an agent's latest probe that got past the protocol's steps, unless those fail

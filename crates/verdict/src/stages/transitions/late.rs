@@ -7,12 +7,13 @@
 use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
+use crate::excuse::{Examination, HostFacts};
 use crate::labels::{Cause, RuleId};
 use crate::stages::evidence::classify;
 use crate::stages::view::View;
 use crate::transition::Said;
 use crate::transition::lateness::{is_late, is_past_outage};
-use crate::{Attested, Evidence, Ms, Seen, Transition};
+use crate::{Evidence, Ms, Seen, Transition};
 
 /// How long a late failure postpones the evaluation.
 const BACKLOG_WAIT: Ms = 2000;
@@ -31,6 +32,8 @@ struct Run {
     seqs: (u64, u64),
     failures: u32,
     error: (Step, Reason),
+    /// The reason and the facts of the last failed probe, which the next self-test is about.
+    latest: (Reason, HostFacts),
     is_fully_attested: bool,
     /// The start of the successful probe that ended the run.
     ended: Option<Ms>,
@@ -88,15 +91,16 @@ impl Late {
         backlog.wait_until
     }
 
-    /// Drops a run during which the agent's own network failed.
-    pub(crate) fn handle_self_test(&mut self, agent: &str, of_seq: u64, attested: Attested) {
+    /// Drops a run with a failure that the agent's own fault explains.
+    pub(crate) fn handle_self_test(&mut self, agent: &str, of_seq: u64, test: Examination) {
         let Some(backlog) = &mut self.backlog else {
             return;
         };
         backlog.runs.retain_mut(|run| {
             let is_tested = run.agent == agent && (run.seqs.0..=run.seqs.1).contains(&of_seq);
-            run.is_fully_attested |= is_tested && attested == Attested::Full;
-            !(is_tested && matches!(attested, Attested::Bad(_)))
+            let (reason, host) = &run.latest;
+            run.is_fully_attested |= is_tested && test.attests_fully(*reason, host);
+            !(is_tested && test.excuse(*reason, host).is_some())
         });
     }
 }
@@ -111,8 +115,17 @@ impl Backlog {
         runs.find(|run| run.agent == agent && run.ended.is_none())
     }
 
-    fn add_failure(&mut self, agent: &str, seen: &Seen, error: (Step, Reason), now: Ms) {
+    fn add_failure(
+        &mut self,
+        agent: &str,
+        seen: &Seen,
+        error: (Step, Reason),
+        host: HostFacts,
+        now: Ms,
+    ) {
+        let latest = (error.1, host);
         if let Some(run) = self.open_run(agent) {
+            run.latest = latest;
             (run.began.1, run.seqs.1) = (run.began.1.max(seen.began), seen.seq);
             (run.failures, run.received) = (run.failures.saturating_add(1), now);
         } else if self.senders.iter().any(|it| it == agent) {
@@ -122,6 +135,7 @@ impl Backlog {
                 seqs: (seen.seq, seen.seq),
                 failures: 1,
                 error,
+                latest,
                 is_fully_attested: false,
                 ended: None,
                 received: now,
@@ -145,7 +159,14 @@ impl Backlog {
 impl Late {
     /// Follows the late failures. Call this for every result, before it becomes a vote. Moves `next`,
     /// the next evaluation, earlier. Returns `true` if the agent's failures so far must be discarded.
-    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, next: &mut Ms) -> bool {
+    pub(crate) fn track(
+        &mut self,
+        view: &View,
+        index: usize,
+        seen: &Seen,
+        host: HostFacts,
+        next: &mut Ms,
+    ) -> bool {
         let now = view.now;
         let is_late = is_late(seen, now);
         let is_late_error = is_late && matches!(seen.outcome, Outcome::Failed(_));
@@ -167,7 +188,7 @@ impl Late {
                 *next = (*next).min(until);
             }
             if let Some(error) = observation.error().filter(|_| observation.is_fail()) {
-                backlog.add_failure(agent, seen, error, now);
+                backlog.add_failure(agent, seen, error, host, now);
             }
             return false;
         }

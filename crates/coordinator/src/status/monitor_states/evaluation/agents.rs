@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use rpc::convert::{self, ConvertError};
 use rpc::internal::v1;
+use verdict::internal::{SelfTestResult, handle_self_test};
 use verdict::{Ms, SelfTest};
 
 use crate::status::monitor_states::eligibility::self_test;
@@ -61,24 +62,21 @@ impl MonitorStates {
         let test = self_test(record);
         let agent = &context.identity.agent;
         self.update_mesh(context.received, |state, at| {
-            // A replayed or late self-test does not describe the agent's current health.
-            let entry = state.monitors.get(&monitor);
-            let is_awaited = entry.is_some_and(|it| it.evaluator.awaits(agent, record.of_seq));
-            let attested = if context.is_replayed || !is_awaited {
-                state.mesh.examine(agent, &test)
-            } else {
-                state.mesh.attest(agent, &test, at)
-            };
             if let Some(entry) = state.monitors.get_mut(&monitor) {
-                let evaluator = &mut entry.evaluator;
-                evaluator.handle_attestation(agent, record.of_seq, attested, &state.mesh, at);
+                let result = SelfTestResult {
+                    agent,
+                    of_seq: record.of_seq,
+                    test: &test,
+                    is_replayed: context.is_replayed,
+                };
+                handle_self_test(&mut entry.evaluator, &mut state.mesh, result, at);
                 state.collect_output(&monitor);
             }
         });
         Ok(())
     }
 
-    /// Returns the fault that makes an agent ineligible to vote, if any, and the time at which its
+    /// Returns the fault that removes or limits an agent's vote, if any, and the time at which its
     /// health last changed.
     pub(crate) fn fault(&self, agent: &str) -> (Option<model::verdict::Fault>, Option<Ms>) {
         let state = self.lock();
