@@ -82,7 +82,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Agent {{ $labels.agent }} is excluded from verdicts"
+          summary: "Agent {{ $labels.agent }} may miss outages"
           description: "The agent has had the fault `{{ $labels.fault }}` for 15 minutes. `self_test` means that its own network is failing, and `lag` means that its host is overloaded."
           runbook_url: https://runbooks.example.com/ParallaxAgentWithoutVote.md
           dashboard_url: https://grafana.example.com/d/parallax-agents?var-agent={{ $labels.agent }}

@@ -1,4 +1,4 @@
-//! What people are told while older agents stand in.
+//! Tests that pages, warnings and gates name the agents to upgrade.
 
 use serde_json::json;
 use support::member::Member;

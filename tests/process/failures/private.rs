@@ -1,4 +1,4 @@
-//! Who is shown the words of a server whose results are private.
+//! Tests which keys can read a server's response text when results are private.
 
 use serde_json::{Value, json};
 use support::http_client::send;

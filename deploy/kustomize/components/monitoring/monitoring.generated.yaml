@@ -287,7 +287,7 @@ spec:
             `self_test` means that its own network is failing, and `lag` means that its
             host is overloaded.
           runbook_url: https://runbooks.example.com/ParallaxAgentWithoutVote.md
-          summary: Agent {{ $labels.agent }} is excluded from verdicts
+          summary: Agent {{ $labels.agent }} may miss outages
         expr: max by (job, agent, region, provider, fault) (parallax_agent_fault{fault=~"self_test|lag"})
           == 1
         for: 15m
