@@ -1,7 +1,7 @@
 //! Limits the rate of confirmations while the agent is short of CPU.
 //!
-//! In a storm, they outnumber the scheduled probes. If they delay those by a second, the agent loses its
-//! vote on every monitor.
+//! In a storm, they outnumber the scheduled probes. If they delay those by a second, the agent's timeouts
+//! may count for no monitor.
 
 use std::time::{Duration, Instant};
 

@@ -100,7 +100,7 @@ impl Health {
 
     /// Ends the rounds that have timed out, and starts those that are due.
     pub(crate) fn handle_timeout(&mut self, families: &mut Families, at: Instant) {
-        let has_stalled_since = |began| self.stalls.any_since(began, at);
+        let has_stalled_since = |began| self.stalls.fill_most_since(began, at);
         self.self_test.handle_stalls(has_stalled_since, at);
         self.self_test.handle_timeout(at);
         while let Some(round) = self.self_test.poll_round(at) {
@@ -239,7 +239,8 @@ impl Health {
         let CanaryResult { round, bit, part } = result;
         match part {
             // A stall can cause a timeout, which then shows nothing about the resolver.
-            Part::Lookup(Lookup::TimedOut, started) if self.stalls.any_since(started, at) => {}
+            Part::Lookup(Lookup::TimedOut, started) if self.stalls.fill_most_since(started, at) => {
+            }
             Part::Lookup(lookup, _) => self.self_test.handle_lookup(round, bit, lookup, at),
             Part::Family(address, failure, started) => families.record(address, failure, started),
             Part::Connection(result, log, started) => {
@@ -252,7 +253,7 @@ impl Health {
                     families.record(address, None, started);
                 }
                 let was_untested = self.self_test.last().is_none();
-                if result == Err(Unreached::TimedOut) && self.stalls.any_since(started, at) {
+                if result == Err(Unreached::TimedOut) && self.stalls.fill_most_since(started, at) {
                     self.self_test.handle_stalled(round, bit, at);
                 } else {
                     self.handle_connection(round, bit, result, at);

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// A probe counts as late if it starts this long after its slot. The same lag makes an agent
-/// ineligible to vote.
+/// A probe counts as late if it starts this long after its slot. The same lag gives an agent
+/// the fault `lag`.
 pub(crate) const LATE_THRESHOLD: Duration = Duration::from_secs(1);
 /// A delay is reported for between one and two windows.
 const WINDOW: Duration = Duration::from_secs(15);

@@ -26,6 +26,7 @@ pub(crate) fn describe(
     facts.set_previous_route(previous.map_or(PreviousRoute::Unspecified, |(_, route)| route));
 
     let mut finding = failure.to_string();
+    let (mut phase, mut reason) = (Phase::Connect, Reason::TcpUnreachable);
     if let LocalFailure::NoRoute {
         address,
         is_dual_stack,
@@ -33,7 +34,17 @@ pub(crate) fn describe(
         && let Some((reached, route)) = previous
     {
         match route {
-            PreviousRoute::Intact => finding = changed_name(reached, address, is_dual_stack),
+            // For this host, the name has no address any more.
+            PreviousRoute::Intact if !is_dual_stack && reached.is_ipv4() != address.is_ipv4() => {
+                (phase, reason) = (Phase::Dns, Reason::DnsNoData);
+                finding = lost_family(reached, address);
+            }
+            PreviousRoute::Intact => {
+                finding = format!(
+                    "the name now resolves to {address}, to which this agent has no route; the server \
+                     last responded at {reached}; check the DNS record"
+                );
+            }
             PreviousRoute::Lost => {
                 finding = format!("the agent's host has lost its route to {reached}");
                 report.summary = format!("inconclusive: {}: {finding}", Reason::ProberInternal);
@@ -42,7 +53,6 @@ pub(crate) fn describe(
         }
     }
 
-    let (phase, reason) = (Phase::Connect, Reason::TcpUnreachable);
     let text = format!("{step} failed in {phase}: {reason}: {finding}");
     let raw = Failure {
         step,
@@ -50,6 +60,7 @@ pub(crate) fn describe(
         reason,
     };
     facts.raw_failure = Some(record::raw_failure(&raw, &text));
+    facts.local_finding = finding;
 }
 
 /// Returns the step that made the probe inconclusive by failing to connect to the target.
@@ -63,22 +74,14 @@ fn failed_step(report: &Report) -> Option<Step> {
     is_cause.then_some(failed.step)
 }
 
-/// Describes a name that led to `reached`, and now leads only to addresses such as `unroutable`.
-fn changed_name(reached: IpAddr, unroutable: IpAddr, is_dual_stack: bool) -> String {
-    if is_dual_stack || reached.is_ipv4() == unroutable.is_ipv4() {
-        return format!(
-            "the name now resolves to {unroutable}, to which this agent has no route; the server \
-             last responded at {reached}; check the DNS record"
-        );
-    }
-
+/// Describes a name that led to `reached`, and now has only the other address family.
+fn lost_family(reached: IpAddr, unroutable: IpAddr) -> String {
     let (family, record) = match reached {
         IpAddr::V4(_) => ("IPv4", "A"),
         IpAddr::V6(_) => ("IPv6", "AAAA"),
     };
     format!(
-        "the name has lost its {family} address, and now resolves only to {unroutable}, to which \
-         this agent has no route; restore the {record} record"
+        "the name has lost its {family} address, and resolves only to {unroutable}; restore the {record} record"
     )
 }
 
@@ -135,9 +138,17 @@ mod tests {
             assert_eq!(summary.ends_with("route to 192.0.2.1"), route == Lost);
 
             let raw = facts.raw_failure.unwrap();
-            assert_eq!(raw.reason(), v1::Reason::TcpUnreachable);
-            let expected = format!("discover failed in connect: tcp_unreachable: {expected}");
-            assert!(raw.text.starts_with(&expected), "{}", raw.text);
+            let (reason, start) = if expected.ends_with("IPv4") {
+                (v1::Reason::DnsNoData, "discover failed in dns: dns_no_data")
+            } else {
+                (
+                    v1::Reason::TcpUnreachable,
+                    "discover failed in connect: tcp_unreachable",
+                )
+            };
+            assert_eq!(raw.reason(), reason);
+            assert_eq!(raw.text, format!("{start}: {}", facts.local_finding));
+            assert!(facts.local_finding.starts_with(expected), "{}", raw.text);
         }
     }
 

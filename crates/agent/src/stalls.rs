@@ -65,9 +65,13 @@ impl Stalls {
             .collect()
     }
 
-    /// Returns whether the process has stalled after `start`.
-    pub(crate) fn any_since(&mut self, start: Instant, now: Instant) -> bool {
-        !self.within(&(start..now), now).is_empty()
+    /// Returns whether stalls fill over half of the time since `start`.
+    pub(crate) fn fill_most_since(&mut self, start: Instant, now: Instant) -> bool {
+        let stalls = self.within(&(start..now), now).into_iter();
+        let stalled: Duration = stalls
+            .map(|stall| stall.end.saturating_sub(stall.start))
+            .sum();
+        stalled > now.saturating_duration_since(start) / 2
     }
 
     /// Returns whether the host stalls often enough to tell its operator.

@@ -115,8 +115,8 @@ pub struct Agent {
     /// `healthy`, or `fault` if the agent has the problem named in `fault`.
     #[schemars(with = "String", extend("enum" = ["healthy", "fault"]))]
     pub state: Lenient<AgentState>,
-    /// The agent's current problem. Every fault except `minority` makes the agent ineligible to
-    /// vote. Null if it is healthy.
+    /// The agent's current problem. `silent` and `quarantined` remove its vote, and `self_test` and
+    /// `lag` excuse the failures that they can cause. Null if it is healthy.
     pub fault: Option<Lenient<Fault>>,
     /// When the current state began. Null if the agent has not reported since the coordinator
     /// started.

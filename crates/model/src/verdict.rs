@@ -27,7 +27,8 @@ crate::closed_words! {
 }
 
 crate::closed_words! {
-    /// A problem with an agent. All faults except `minority` make it ineligible to vote.
+    /// A problem with an agent. `silent` and `quarantined` remove its vote, and `self_test` and `lag`
+    /// excuse the failures that they can cause.
     pub enum Fault ("agent fault") {
         /// The coordinator has received nothing from the agent for three heartbeat intervals.
         Silent = "silent",

@@ -175,10 +175,13 @@ pub(crate) fn without_vote(cut_off: Set, others: Set, ballots: &Ballots) -> Set 
             .any(|vote| vote.observation.is_fail())
     };
     let failing = ballots.set_of(has_failed);
-    let outweighed = if failing & others == 0 { 0 } else { !failing };
-
     let unusable =
         ballots.set_of(|index| ballots[index].is_abstaining || !ballots[index].has_reported);
+    let outweighed = if failing & others & !unusable == 0 {
+        0
+    } else {
+        !failing
+    };
     cut_off & (unusable | outweighed)
 }
 
@@ -188,6 +191,8 @@ pub struct Examination {
     /// Whether the agent's network works.
     pub(crate) network: Attested,
     pub(crate) is_lagging: bool,
+    /// Whether enough canaries responded in time to attest a failure by themselves.
+    pub(crate) reaches_canaries: bool,
 }
 
 impl From<Attested> for Examination {
@@ -196,6 +201,7 @@ impl From<Attested> for Examination {
         Self {
             network: if is_lagging { Attested::Weak } else { attested },
             is_lagging,
+            reaches_canaries: attested == Attested::Full,
         }
     }
 }
@@ -214,8 +220,13 @@ impl Examination {
     /// Returns the excuse that the self-test gives the failure before it.
     #[must_use]
     pub fn excuse(self, reason: Reason, host: &HostFacts) -> Option<Excuse> {
+        if reason == Reason::CheckViolated {
+            // The failure does not say which check, so it may be a time limit.
+            return Excuse::of_fault(self.fault()?);
+        }
+
         // An agent that measures its stalls, and completes its canaries' handshakes in time, was running.
-        let was_running = host.durations.is_some() && self.network == Attested::Full;
+        let was_running = host.durations.is_some() && self.reaches_canaries;
         let excuse = match self.network {
             Attested::Bad(_) => Excuse::CutOff,
             Attested::Full | Attested::Weak if self.is_lagging && !was_running => Excuse::Lag,
@@ -224,8 +235,11 @@ impl Examination {
         excuse.can_cause(reason, host).then_some(excuse)
     }
 
-    pub(crate) fn is_bad(self) -> bool {
-        matches!(self.into(), Attested::Bad(_))
+    pub(crate) fn fault(self) -> Option<Fault> {
+        match self.into() {
+            Attested::Bad(fault) => Some(fault),
+            Attested::Full | Attested::Weak => None,
+        }
     }
 
     /// Returns whether a failure is certainly not one of the agent's network. The server's own response

@@ -36,7 +36,7 @@ panels:
     unit: count
     colours: [[0, green], [1, grey]]
     queries: [{ expr: 'sum(max by (job, monitor) (parallax_monitor_state{monitor=~"$monitor",state="unknown"}))' }]
-  - title: Agents that cannot vote
+  - title: Agents with a fault
     description: Agents that are silent, failing their self-test, overloaded or quarantined.
     kind: stat
     at: [20, 4, 4, 4]

@@ -290,13 +290,20 @@ impl Host {
 }
 
 fn break_connection(seen: &mut Seen, breakage: Breakage) -> Option<Circumstance> {
-    let local = |circumstance| (Phase::Connect, Reason::TcpUnreachable, Some(circumstance));
     let (phase, reason, circumstance) = match breakage {
         Breakage::NameGone => (Phase::Dns, Reason::DnsNxdomain, None),
         Breakage::CertificateExpired => (Phase::Tls, Reason::TlsCertExpired, None),
         Breakage::SiteCutOff => (Phase::Connect, Reason::TcpTimeout, None),
-        Breakage::Ipv4Gone => local(Circumstance::NameChanged),
-        Breakage::NoEndpoints => local(Circumstance::Denied),
+        Breakage::Ipv4Gone => (
+            Phase::Dns,
+            Reason::DnsNoData,
+            Some(Circumstance::NameChanged),
+        ),
+        Breakage::NoEndpoints => (
+            Phase::Connect,
+            Reason::TcpUnreachable,
+            Some(Circumstance::Denied),
+        ),
     };
     fail(seen, phase, reason);
     circumstance

@@ -33,6 +33,8 @@ const INTERVAL: u64 = 30;
 enum Fault {
     Refused,
     Unavailable,
+    /// The same 503 without TLS, which a captive portal could forge.
+    PlainUnavailable,
     Hang,
     ToolError,
     Lockout,
@@ -40,9 +42,10 @@ enum Fault {
 }
 
 impl Fault {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Refused,
         Self::Unavailable,
+        Self::PlainUnavailable,
         Self::Hang,
         Self::ToolError,
         Self::Lockout,
@@ -53,22 +56,24 @@ impl Fault {
         Self::Broken(Breakage::SiteCutOff),
     ];
 
-    /// Returns whether the server itself reports the fault.
+    /// Returns whether only the server can have reported the fault.
     const fn is_response(self) -> bool {
         matches!(self, Self::Unavailable | Self::ToolError | Self::Lockout)
     }
 
-    fn acts(self) -> [(u64, Act); 2] {
+    fn acts(self) -> Vec<(u64, Act)> {
         let set = |target| Act::Step(Step::Set(0, target));
         let start = match self {
             Self::Refused => set(Target::Stopped),
-            Self::Unavailable => set(Target::Unavailable),
+            Self::Unavailable | Self::PlainUnavailable => set(Target::Unavailable),
             Self::Hang => set(Target::Hanging),
             Self::ToolError => set(Target::ToolFailing),
             Self::Lockout => set(Target::LockedOut(403)),
             Self::Broken(breakage) => Act::Break(breakage),
         };
-        [(FAULT_START, start), (FAULT_END, Act::Repair)]
+        let mut acts = vec![(FAULT_START, start), (FAULT_END, Act::Repair)];
+        acts.extend((self == Self::PlainUnavailable).then_some((0, Act::PlainHttp)));
+        acts
     }
 }
 

@@ -60,6 +60,8 @@ pub(crate) struct Monitor {
     /// How a stopped server fails, unless it refuses connections.
     pub(crate) breakage: Option<Breakage>,
     pub(crate) obstacle: Option<Obstacle>,
+    /// Whether the URL is `https`.
+    pub(crate) has_tls: bool,
     /// How long failures must last for an outage.
     pub(crate) span: Ms,
     /// How often a description has changed, which numbers the tool lists. The pinned one is 0.
@@ -165,6 +167,7 @@ impl Truth {
             },
             breakage: None,
             obstacle: None,
+            has_tls: true,
             span: verdict::evaluator::SPAN,
             issuer_down_since: None,
             rewordings: 0,

@@ -264,7 +264,7 @@ async fn view_faults(grafana: &mut Grafana) {
         ("Verdict history", "tickets", "failing (red)"),
         ("Verdict history", "docs", "regional (orange)"),
         ("Monitor alerts", "ParallaxOutage/monitor", "tickets"),
-        ("Agents that cannot vote", "", "2 (orange)"),
+        ("Agents with a fault", "", "2 (orange)"),
     ];
     until_shown(grafana, "fleet", "", &fleet).await;
     let tickets = [("Verdict", "", "failing (red)")];

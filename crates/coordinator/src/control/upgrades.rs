@@ -96,7 +96,12 @@ impl UpgradeAdvisor {
                 region: &member.location.region,
                 provider: &member.location.provider,
                 // An agent that is not eligible to vote can go offline without weakening a quorum.
-                is_alive: self.fleet.is_alive(agent, now) && self.status.fault(agent).0.is_none(),
+                is_alive: self.fleet.is_alive(agent, now)
+                    && !self
+                        .status
+                        .fault(agent)
+                        .0
+                        .is_some_and(verdict::internal::removes_vote),
             };
             (agent, candidate)
         });

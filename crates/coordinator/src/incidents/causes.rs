@@ -38,6 +38,13 @@ impl Incidents {
                 probe.detail?
             ));
         }
+        let reason = Cause::of(transition.reason.as_deref());
+        if matches!(
+            reason,
+            Some(Cause::Reason(Reason::DnsNoData | Reason::TcpUnreachable))
+        ) {
+            return detail().await?.local_finding();
+        }
         let mut abstaining = transition.evidence.abstaining.iter();
         if transition.verdict != Verdict::Unknown || !abstaining.any(|it| it.why == "agent_fault") {
             return None;

@@ -83,7 +83,7 @@ impl ControlValues {
 
     pub(super) fn faults(&self, out: &mut dyn Sink) -> Result {
         let name = "parallax_agent_fault";
-        let help = "1 for the agent's current fault, 0 for the other faults. Every fault except minority makes the agent ineligible to vote.";
+        let help = "1 for the agent's current fault, 0 for the other faults. The faults silent and quarantined remove its vote, and self_test and lag limit it.";
         out.family(Kind::Gauge, name, help)?;
         for (agent, fault) in self.agents.iter().zip(&self.faults) {
             let [id, region, provider] = labels_of(agent);

@@ -1,5 +1,6 @@
 //! Reads the scheduled probes of selected monitors from the stored evidence.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -9,7 +10,7 @@ use prost::Message as _;
 use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
 use slo::internal::Timing;
-use slo::{Probe, Witness};
+use slo::{Criteria, Probe, Witness};
 use store::{History as _, Kept, Position, Provenance, Store as _, StoreError};
 use verdict::Ms;
 use verdict::internal::{Canaries, HostFacts};
@@ -37,6 +38,18 @@ pub(super) struct DatedProbe {
     pub(super) probe: Probe,
     pub(super) timing: Timing,
     host: HostFacts,
+    was_lagging: bool,
+}
+
+impl DatedProbe {
+    /// Returns the probe as an SLO counts it. An overloaded agent cannot tell whether a success was in time.
+    pub(super) fn judged_by(&self, criteria: Criteria) -> Cow<'_, Probe> {
+        let mut probe = Cow::Borrowed(&self.probe);
+        if self.was_lagging && criteria.latency_ms.is_some() && probe.outcome.reason().is_none() {
+            probe.to_mut().has_vote = false;
+        }
+        probe
+    }
 }
 
 /// The batches that arrived in `hours`, with positions above `after` and up to `through`.
@@ -213,6 +226,7 @@ impl ShardScan<'_> {
             probe,
             timing,
             host,
+            was_lagging: self.votes.was_lagging(&from.agent, at),
         }))
     }
 

@@ -91,7 +91,13 @@ impl Tally {
             let slo = &mut self.0[index];
             let criteria = slo.criteria;
             let counts = slo.minute(dated.at);
-            let grade = count(criteria, &dated.monitor, &dated.probe, dated.timing, counts);
+            let grade = count(
+                criteria,
+                &dated.monitor,
+                &dated.judged_by(criteria),
+                dated.timing,
+                counts,
+            );
             if let Some(probes) = slo.alerting.get_mut(&dated.monitor) {
                 probes.push((dated.at, grade));
             }
@@ -106,7 +112,13 @@ impl Tally {
             let slo = &mut self.0[index];
             let criteria = slo.criteria;
             let counts = slo.minute(dated.at);
-            mark_paged(criteria, &dated.monitor, &dated.probe, dated.timing, counts);
+            mark_paged(
+                criteria,
+                &dated.monitor,
+                &dated.judged_by(criteria),
+                dated.timing,
+                counts,
+            );
         }
     }
 

@@ -18,15 +18,33 @@ pub(super) type Changes = Vec<(Ms, bool)>;
 #[derive(Debug, Default)]
 pub(super) struct VoteHistory {
     pub(super) agents: BTreeMap<String, Changes>,
+    /// When each agent began (`false`) and ceased (`true`) to lag. This is not stored.
+    punctual: BTreeMap<String, Changes>,
     has_read_log: bool,
+}
+
+fn state_at(changes: Option<&Changes>, at: Ms) -> bool {
+    let changes = changes.into_iter().flatten();
+    let latest = changes.rev().find(|(changed_at, _)| *changed_at <= at);
+    latest.is_none_or(|(_, state)| *state)
+}
+
+fn push(changes: &mut Changes, at: Ms, state: bool) {
+    if changes.len() >= MAX_CHANGES {
+        changes.remove(0);
+    }
+    changes.push((at, state));
 }
 
 impl VoteHistory {
     /// Returns whether an agent was eligible to vote at a time.
     pub(super) fn had_vote(&self, agent: &str, at: Ms) -> bool {
-        let changes = self.agents.get(agent).into_iter().flatten();
-        let latest = changes.rev().find(|(changed_at, _)| *changed_at <= at);
-        latest.is_none_or(|(_, has_vote)| *has_vote)
+        state_at(self.agents.get(agent), at)
+    }
+
+    /// Returns whether an agent was so overloaded that its probes may have been slow.
+    pub(super) fn was_lagging(&self, agent: &str, at: Ms) -> bool {
+        !state_at(self.punctual.get(agent), at)
     }
 
     /// Applies the latest changes of agent health. Returns the agents whose history changed.
@@ -61,6 +79,15 @@ impl VoteHistory {
 
     /// Records an agent's fault. Returns `true` if its eligibility changed.
     fn record(&mut self, agent: &str, fault: Option<Fault>, at: Ms) -> bool {
+        let is_lagging = fault == Some(Fault::Lag);
+        if fault != Some(Fault::Silent) && is_lagging != self.was_lagging(agent, Ms::MAX) {
+            push(
+                self.punctual.entry(agent.to_owned()).or_default(),
+                at,
+                !is_lagging,
+            );
+        }
+
         let has_vote = match fault {
             // An agent without a connection still probes, and its results count when they arrive.
             Some(Fault::Silent) => return false,
@@ -75,11 +102,11 @@ impl VoteHistory {
         {
             return false;
         }
-        let changes = self.agents.entry(agent.to_owned()).or_default();
-        if changes.len() >= MAX_CHANGES {
-            changes.remove(0);
-        }
-        changes.push((at, has_vote));
+        push(
+            self.agents.entry(agent.to_owned()).or_default(),
+            at,
+            has_vote,
+        );
         true
     }
 }
@@ -107,5 +134,15 @@ mod tests {
         history.record("eu", None, 20);
 
         assert_eq!([15, 25].map(|at| history.had_vote("eu", at)), [false, true]);
+    }
+
+    #[test]
+    fn lag_keeps_the_vote_and_is_remembered() {
+        let mut history = VoteHistory::default();
+        history.record("eu", Some(Fault::Lag), 10);
+        history.record("eu", None, 30);
+        let lagging = [5, 20, 40].map(|at| history.was_lagging("eu", at));
+        assert_eq!(lagging, [false, true, false]);
+        assert!(history.had_vote("eu", 20));
     }
 }

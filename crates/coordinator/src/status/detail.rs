@@ -383,6 +383,7 @@ mod tests {
         ] {
             let facts = ProbeFacts {
                 failed_address: None,
+                local_finding: None,
                 http_status,
                 failing_check,
             };

@@ -11,6 +11,7 @@ pub(super) fn probe_facts(outcome: &Outcome, summary: &str) -> ProbeFacts {
     let failure = model::internal::read_summary(summary);
     ProbeFacts {
         failed_address: None,
+        local_finding: None,
         http_status: failure.and_then(|(_, _, status, _)| status),
         failing_check: match outcome {
             Outcome::Degraded { .. } => failing_check(summary),

@@ -19,6 +19,9 @@ pub(crate) struct ProbeFacts {
     pub(super) failing_check: Option<FailingCheck>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) failed_address: Option<IpAddr>,
+    /// Why a failed connection could not leave the agent's host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) local_finding: Option<String>,
 }
 
 /// Returns the address that a failed probe connected to, or tried to.
@@ -37,6 +40,12 @@ pub(super) fn failed_address(record: &v1::ProbeOutcome) -> Option<IpAddr> {
     Some(timed.or(named.ok())?.to_canonical())
 }
 
+fn local_finding(record: &v1::ProbeOutcome) -> Option<String> {
+    let finding = &record.host.as_ref()?.local_finding;
+    let is_shown = record.kind() == v1::OutcomeKind::Failed && !finding.is_empty();
+    is_shown.then(|| text::line(finding, MAX_FINDING_CHARS))
+}
+
 impl ProbeFacts {
     /// Reads an agent's record. Returns `None` if it has none of the facts.
     pub(super) fn of(record: &v1::ProbeOutcome) -> Option<Box<Self>> {
@@ -45,6 +54,7 @@ impl ProbeFacts {
             http_status: status.filter(|status| (300..600).contains(status)),
             failing_check: FailingCheck::of(record),
             failed_address: failed_address(record),
+            local_finding: local_finding(record),
         };
         (facts != Self::default()).then(|| Box::new(facts))
     }

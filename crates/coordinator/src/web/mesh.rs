@@ -64,7 +64,11 @@ async fn independent(state: &AppState, agents: &[Agent]) -> Result<usize, StoreE
     let can_vote = |agent: &Agent| {
         let exclusions = [agent.revoked_at, agent.locked_at, agent.quarantined_at];
         let is_excluded = exclusions.iter().any(Option::is_some);
-        agent.connected && agent.fault.is_none() && !agent.private && !is_excluded
+        let is_silent = agent
+            .fault
+            .as_ref()
+            .is_some_and(|fault| *fault == model::verdict::Fault::Silent);
+        agent.connected && !is_silent && !agent.private && !is_excluded
     };
     let mut domains = state.agents.fleet.failure_domains();
     let members = roster::members(&state.store).await?;

@@ -42,11 +42,14 @@ pub fn unserved_since(evaluator: &Evaluator) -> Option<Ms> {
     evaluator.memory.unserved.since()
 }
 
-/// Returns whether a healthy agent has lost its route to the server. The server may have taken that
-/// route with it, as a container does.
+/// Returns whether a healthy agent lost its route to the server when the evidence ended. The server may
+/// have taken that route with it, as a container does.
 #[must_use]
 pub fn has_lost_route(evaluator: &Evaluator) -> bool {
-    let ballots = &evaluator.results.ballots;
-    let lost = ballots.set_of(|index| ballots[index].route_lost_for() >= Some(ROUTE_TOLERANCE));
+    let (ballots, ttl) = (&evaluator.results.ballots, evaluator.policy.ttl());
+    let is_lasting_and_new = |(first, latest): (Ms, Ms)| {
+        latest >= first + ROUTE_TOLERANCE && evaluator.witnesses.evidence_at <= Some(first + ttl)
+    };
+    let lost = ballots.set_of(|index| ballots[index].route_lost().is_some_and(is_lasting_and_new));
     lost & !evaluator.witnesses.last_faulty() != 0
 }

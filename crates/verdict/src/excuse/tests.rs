@@ -16,6 +16,7 @@ const TIMED: HostFacts = HostFacts {
 const CUT_OFF: Examination = Examination {
     network: Attested::Bad(Fault::SelfTest),
     is_lagging: false,
+    reaches_canaries: false,
 };
 
 fn spending(stalls: Ms, lookups: Ms) -> HostFacts {
@@ -87,17 +88,16 @@ fn a_stall_or_a_lookup_excuses_only_a_timeout_that_it_mostly_fills() {
 
 #[test]
 fn lag_excuses_a_timeout_unless_the_agent_shows_that_it_ran() {
-    let lagging = |network| Examination {
-        network,
+    // Peers and other targets can attest the network, but do not show that the agent ran.
+    let lagging = |reaches_canaries| Examination {
+        network: Attested::Full,
         is_lagging: true,
+        reaches_canaries,
     };
-    let excuse = |network, host| lagging(network).excuse(Reason::HttpTimeoutHeaders, &host);
-    assert_eq!(excuse(Attested::Full, TIMED), None);
-    assert_eq!(excuse(Attested::Weak, TIMED), Some(Excuse::Lag));
-    assert_eq!(
-        excuse(Attested::Full, HostFacts::default()),
-        Some(Excuse::Lag)
-    );
+    let excuse = |reaches, host| lagging(reaches).excuse(Reason::HttpTimeoutHeaders, &host);
+    assert_eq!(excuse(true, TIMED), None);
+    assert_eq!(excuse(false, TIMED), Some(Excuse::Lag));
+    assert_eq!(excuse(true, HostFacts::default()), Some(Excuse::Lag));
 }
 
 #[test]

@@ -18,10 +18,16 @@ const MIN_PEERS: u32 = 2;
 /// Evaluates a self-test without changing any state.
 #[must_use]
 pub fn examine(mesh: &Mesh, agent: &str, test: &SelfTest) -> Examination {
+    let (asked, answered) = mesh.count_canaries(agent, test);
     Examination {
         network: mesh.examine_network(agent, test),
+        reaches_canaries: do_canaries_pass(asked, answered),
         is_lagging: test.lag >= LAG_THRESHOLD,
     }
+}
+
+const fn do_canaries_pass(asked: u32, answered: u32) -> bool {
+    asked >= MIN_RESPONDERS && answered * 2 >= asked
 }
 
 impl Mesh {
@@ -55,13 +61,17 @@ impl Mesh {
         examine(self, agent, test).into()
     }
 
+    /// Returns how many of an agent's valid canaries were tested, and how many of those responded.
+    fn count_canaries(&self, agent: &str, test: &SelfTest) -> (u32, u32) {
+        let asked = test.asked & self.valid_canaries(agent);
+        (asked.count_ones(), (asked & test.answered).count_ones())
+    }
+
     fn examine_network(&self, agent: &str, test: &SelfTest) -> Attested {
-        let valid = self.valid_canaries(agent);
-        let asked = (test.asked & valid).count_ones();
-        let answered = (test.asked & test.answered & valid).count_ones();
+        let (asked, answered) = self.count_canaries(agent, test);
         let tested = asked.saturating_add(test.others);
         let reached = answered.saturating_add(test.others_ok.min(test.others));
-        let canaries_pass = asked >= MIN_RESPONDERS && answered.saturating_mul(2) >= asked;
+        let canaries_pass = do_canaries_pass(asked, answered);
         // Unreachable peers count against the agent only if its canaries are failing too, because
         // the peers themselves may be down.
         let has_peers = test.peers >= MIN_PEERS;

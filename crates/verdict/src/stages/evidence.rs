@@ -184,7 +184,7 @@ impl Results {
         // Failures that earlier self-tests have confirmed remain evidence.
         let votes = self.ballots.votes(index).iter();
         let confirmed = votes.filter_map(Vote::last_fail).max();
-        if test.is_bad() {
+        if test.fault().is_some() {
             self.samples.retain(|sample| {
                 usize::from(sample.agent) != index
                     || Some(sample.began) <= confirmed

@@ -91,7 +91,8 @@ impl Witnesses {
 
         faults.without_vote = faults.excluded;
         if faults.cut_off != 0 {
-            faults.without_vote |= without_vote(faults.cut_off, !faults.cut_off, ballots);
+            faults.without_vote |=
+                without_vote(faults.cut_off, !faults.cut_off & !faults.excluded, ballots);
         }
         self.faults.set(faults);
         faults.without_vote

@@ -80,8 +80,8 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         covers: |pair| pair.is_total() && pair.has(&[Trouble::LostVpn]),
     },
     BlindSpot {
-        situation: "The server does not respond, and every agent has lost its canaries or is too overloaded to test them. Or every agent is of 0.8.0, and the connection cannot leave the host.",
-        reason: "The agents' own fault can cause the same error.",
+        situation: "The server fails in DNS, TCP or TLS, times out, or sends an error over plain HTTP, and no agent reaches its canaries. Agents up to 0.8.0 also excuse a lost IPv4 address and `EPERM`.",
+        reason: "The agents' network, clock or overload, or a captive portal, can cause the same error.",
         told: Told::Page(7),
         covers: |pair| pair.is_total() && looks_alike(pair),
     },
@@ -105,7 +105,7 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         },
     },
     BlindSpot {
-        situation: "A firewall on an agent's host drops its probes, every agent loses packets, or the server blocks the agent.",
+        situation: "The server blocks an agent, or its probes are lost although its canaries respond, as after a new firewall rule, or when a default route replaces its VPN.",
         reason: "That looks like a fault for the agent's region, or for all users if most agents have it.",
         told: Told::Blame(2),
         covers: |pair| {
@@ -127,9 +127,15 @@ const BLIND_SPOTS: &[BlindSpot] = &[
     },
     BlindSpot {
         situation: "The server rejects the monitor's login, or its quota is used up.",
-        reason: "The refusal hides the faults behind it. After a 429, agents pause for up to 5 minutes.",
+        reason: "The refusal hides the faults behind it.",
         told: Told::Warning(3),
         covers: is_hidden_by_refusal,
+    },
+    BlindSpot {
+        situation: "A server that rate-limits every request stops accepting connections.",
+        reason: "After a 429, agents pause for up to 5 minutes.",
+        told: Told::LatePage(6),
+        covers: |pair| pair.distraction == Distraction::Obstacle(Obstacle::RequestQuota),
     },
     BlindSpot {
         situation: "The coordinator is cut off from its agents for a few minutes.",
@@ -154,7 +160,7 @@ fn is_hidden_by_refusal(pair: &Pair) -> bool {
             matches!(pair.fault, None | Some(Fault::ToolError | Fault::Lockout))
         }
         Obstacle::CallQuota => matches!(pair.fault, None | Some(Fault::ToolError)),
-        Obstacle::RequestQuota => true,
+        Obstacle::RequestQuota => !matches!(pair.fault, Some(Fault::Refused | Fault::Broken(_))),
         Obstacle::Warning | Obstacle::IgnoredWarning => false,
     }
 }
@@ -173,6 +179,17 @@ pub(super) fn check(
     rules::check_no_false_recovery(account)?;
     if pair.fault.is_none() && !matches!(told, Told::Blame(_)) {
         rules::check_blameless(pair, account)?;
+    }
+
+    // The other agents still see an outage as soon as they would alone.
+    if let (Told::Blame(_), Some(expected)) = (told, expected)
+        && pair.affected * 2 <= pair.agents
+    {
+        let paged_at = |account| rules::page(account).map(|page| page.at);
+        let deadline = paged_at(expected).map(|at| at + rules::MAX_DELAY);
+        if paged_at(account).is_none_or(|at| Some(at) > deadline) {
+            return Err("no prompt page beside the blamed agent".to_owned());
+        }
     }
 
     let (needs_page, minutes) = match told {

@@ -10,7 +10,7 @@ use crate::world::{Account, Message};
 use crate::{SECOND, START};
 
 /// How many seconds later than without the distraction a page may come.
-const MAX_DELAY: u64 = INTERVAL + 30;
+pub(super) const MAX_DELAY: u64 = INTERVAL + 30;
 /// How many seconds two accounts of a start or an end may differ. Accounts round to seconds.
 pub(super) const TOLERANCE: u64 = INTERVAL + 2;
 

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::world::Message;
 
 /// Checks pairs, and returns the blind spots that they have met.
 #[track_caller]
@@ -24,7 +25,7 @@ fn check(pairs: impl IntoIterator<Item = Pair>) -> BTreeSet<usize> {
 /// Returns, for each distraction, the story without a fault and a few with one. Those take turns
 /// through the faults, orders and fleets.
 fn sample() -> Vec<Pair> {
-    const STRIDE: usize = 53;
+    const STRIDE: usize = 101;
     let all = Pair::all();
     let mut sample = BTreeSet::from_iter(all.iter().copied().step_by(STRIDE));
 
@@ -76,6 +77,31 @@ fn every_pair_holds_with_two_agents_at_full_size() {
 #[test]
 fn every_pair_holds_with_three_agents_at_full_size() {
     check_fleet(3);
+}
+
+#[test]
+fn the_last_failure_of_a_stopped_agent_outweighs_no_success() {
+    let mut acts = Fault::Unavailable.acts();
+    acts.push((0, Act::Trouble(1, Trouble::CanariesBlocked)));
+    acts.push((FAULT_START + 100, Act::Trouble(0, Trouble::Stopped)));
+
+    let account = tell(setup(1, 2), &acts, STORY_END, true);
+    let [(_, Some((_, headline)))] = &account.alerts[..] else {
+        panic!("{:#?}", account.trace);
+    };
+    assert!(headline.starts_with("RESOLVED: srv0 is down"), "{headline}");
+}
+
+#[test]
+fn a_route_that_was_lost_long_ago_does_not_page_when_another_agent_reboots() {
+    let acts = [
+        (300, Act::Trouble(0, Trouble::LostVpn)),
+        (900, Act::Step(Step::StopAgent(1))),
+        (1020, Act::Step(Step::Return(1))),
+    ];
+    let account = tell(setup(1, 2), &acts, STORY_END, true);
+    let is_page = |(opening, _): &(Message, _)| opening.content.is_critical;
+    assert!(!account.alerts.iter().any(is_page), "{:#?}", account.trace);
 }
 
 /// Set `PARALLAX_ACCEPT_MESSAGES=1` to rewrite the table.

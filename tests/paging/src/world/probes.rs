@@ -183,11 +183,10 @@ impl World {
         // The histories have no trouble, and must keep their random numbers.
         let roll = host.trouble.map_or(0, |_| self.rng.u8(..100));
         let circumstance = host.disturb(seen, server.breakage, roll);
-        host.report(
-            seen,
-            circumstance,
-            self.truth.agents[agent] == Link::Connected,
-        )
+        let is_connected = self.truth.agents[agent] == Link::Connected;
+        let mut facts = host.report(seen, circumstance, is_connected);
+        facts.is_over_tls &= server.has_tls;
+        facts
     }
 
     fn self_test(&self, agent: usize, seen: &Seen) -> SelfTest {

@@ -24,6 +24,8 @@ pub(crate) enum Act {
     Span(u64),
     /// All monitors watch one host.
     ShareHost,
+    /// The monitor's URL is `http`.
+    PlainHttp,
 }
 
 /// A message about the first monitor. Times are seconds since the start of the story.
@@ -160,6 +162,7 @@ impl World {
                 self.truth.monitors[0].span = seconds * SECOND;
                 self.step(Step::Edit(0));
             }
+            Act::PlainHttp => self.truth.monitors[0].has_tls = false,
             Act::ShareHost => self.truth.shares_host = true,
         }
     }

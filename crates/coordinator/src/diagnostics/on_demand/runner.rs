@@ -214,7 +214,7 @@ impl OnDemandRunner {
             }
             Some(_) if self.status.fault(agent).0.is_some() => Availability::Unavailable(
                 Absence::NoAgent,
-                "is failing its self-test, so its results would be unreliable",
+                "has a fault, so its results would be unreliable",
             ),
             Some(false) => Availability::Unavailable(
                 Absence::NotSupported,

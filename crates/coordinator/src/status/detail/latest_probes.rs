@@ -30,6 +30,14 @@ impl MonitorDetail {
         })
     }
 
+    /// Returns a sentence about a failed connection that could not leave an agent's host.
+    pub(crate) fn local_finding(&self) -> Option<String> {
+        let mut probes = self.last_probes.iter();
+        let (agent, finding) =
+            probes.find_map(|(agent, probe)| Some((agent, probe.facts().local_finding?)))?;
+        Some(format!("Agent {agent} reports that {finding}"))
+    }
+
     /// Returns the HTTP status of the newest probe that failed for the verdict's reason.
     pub(crate) fn http_status(&self) -> Option<u16> {
         let reason = self.verdict.reason.as_deref()?.parse().ok()?;

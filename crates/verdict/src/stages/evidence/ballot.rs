@@ -95,10 +95,10 @@ impl Ballot {
         self.unsettled.as_ref()?.unable_since
     }
 
-    /// Returns the time from the first to the latest probe for which the host had lost its route.
-    pub(crate) fn route_lost_for(&self) -> Option<Ms> {
+    /// Returns the starts of the first and the latest probe for which the host had lost its route.
+    pub(crate) fn route_lost(&self) -> Option<(Ms, Ms)> {
         let unsettled = self.unsettled.as_ref()?;
-        unsettled.began?.checked_sub(unsettled.route_lost_since?)
+        unsettled.route_lost_since.zip(unsettled.began)
     }
 
     /// Records whether the host had lost its route for the probe that started at `began`.
