@@ -1,5 +1,6 @@
 //! A fault of an agent's host costs the server nothing, and is reported as the agent's.
 
+mod outages;
 mod routes;
 
 use std::process::Command;

@@ -279,12 +279,16 @@ impl Tracker {
         if let Some(weakness) = assessment.weakness.as_ref().filter(|it| it.is_transient) {
             change.evidence.why = change.evidence.why.replace(&weakness.suffix(), "");
         }
-        if let Some(cause) = diagnosis.cause {
-            change.evidence.why = with_cause(&change.evidence.why, &cause, &assessment);
+        if let Some(cause) = &diagnosis.cause {
+            change.evidence.why = with_cause(&change.evidence.why, cause, &assessment);
         }
 
         let issuer_error = renewal_error(&access.credential);
         let mut member = member_facts(&change, &assessment, issuer_error);
+        // The remark about failing probes omits the explanation, to which the cause was added.
+        if assessment.cause == Cause::Failures && member.remark.is_empty() {
+            member.remark = diagnosis.cause.unwrap_or_default();
+        }
         if transition.verdict == Verdict::Outage
             && let Some(advice) = facts.upgrade_advice(name)
         {
