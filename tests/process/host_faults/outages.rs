@@ -16,6 +16,7 @@ use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
 
 const ROUTER: &str = "10.9.0.1";
+const CANARY: &str = "canary.example.net";
 /// The site has only IPv4. Its server is at 10.9.1.1.
 const NETWORK: &str = "
     mount -t tmpfs tmpfs /run
@@ -43,11 +44,12 @@ fn in_site(inner: &Command) -> Command {
     command
 }
 
-/// A coordinator with a chat, and canaries on the router.
+/// A coordinator with a chat, and canaries and a name server on the router.
 struct Mesh {
     rig: Rig,
     chat: Receiver,
     canaries: Vec<Server>,
+    names: Option<NameServer>,
 }
 
 impl Mesh {
@@ -66,13 +68,14 @@ impl Mesh {
         for _ in 0..3 {
             let mut options = Options::new(Dialect::Modern);
             options.bind = format!("{ROUTER}:0").parse().unwrap();
-            options.tls = Some(ca.server(&[ROUTER], Flaw::None).unwrap());
+            options.tls = Some(ca.server(&[CANARY], Flaw::None).unwrap());
             canaries.push(Server::start(options).await.unwrap());
         }
         Self {
             rig,
             chat,
             canaries,
+            names: Some(resolve_to(&[ROUTER, "fd00::1"]).await),
         }
     }
 
@@ -89,11 +92,11 @@ impl Mesh {
         let canaries = self
             .canaries
             .iter()
-            .map(|canary| canary.address().to_string());
+            .map(|canary| format!("{CANARY}:{}", canary.address().port()));
         let mut command = process::command("parallax-agent");
         command
             .args(["--resolver", &format!("{ROUTER}:53"), "--no-peers"])
-            .args(["--allow", "10.9.0.0/16,fd00::/8"])
+            .args(["--allow", "127.0.0.0/8,10.9.0.0/16,fd00::/8"])
             .args(["--canaries", &Vec::from_iter(canaries).join(",")])
             .args(["--extra-roots", &rig.path("canaries.pem")])
             .args(["--token-file", &rig.path(&format!("{name}.token"))])
@@ -132,11 +135,12 @@ impl Mesh {
     }
 }
 
+/// Starts a name server that gives these addresses for the server.
 async fn resolve_to(addresses: &[&str]) -> NameServer {
     let addresses = Vec::from_iter(addresses.iter().map(|ip| ip.parse::<IpAddr>().unwrap()));
     let bind: SocketAddr = format!("{ROUTER}:53").parse().unwrap();
     let start = async || {
-        let names = [("mcp.example.com", &addresses[..])];
+        let names = [("mcp.example.com", &addresses[..]), (CANARY, &[bind.ip()])];
         NameServer::start_at(bind, &names, 0).await.ok()
     };
     wait::found(5, "the name server's port is free", start).await
@@ -147,8 +151,7 @@ async fn a_name_that_loses_its_ipv4_address_is_the_servers_fault_at_full_size() 
     if !crate::namespace::enter(&["localhost"]) {
         return;
     }
-    let mesh = Mesh::start().await;
-    let names = resolve_to(&[ROUTER, "fd00::1"]).await;
+    let mut mesh = Mesh::start().await;
     let mut options = Options::new(Dialect::Modern);
     options.bind = "[::]:8080".parse().unwrap();
     let _server = Server::start(options).await.unwrap();
@@ -163,8 +166,8 @@ async fn a_name_that_loses_its_ipv4_address_is_the_servers_fault_at_full_size() 
 
     // The agent must remember across a restart that it used to reach the server.
     assert!(eu.terminate().await.success());
-    drop(names);
-    let _names = resolve_to(&["fd00::1"]).await;
+    mesh.names = None;
+    mesh.names = Some(resolve_to(&["fd00::1"]).await);
     let _eu = mesh.start_agent("eu", true).await;
 
     let page = mesh.until_message(60, "CRITICAL: alone is down").await;
@@ -287,4 +290,64 @@ async fn a_route_that_goes_with_its_server_pages_within_two_minutes_at_full_size
     assert!(page.contains("route to 10.9.1.1"), "{page}");
     let history = mesh.rig.get("monitors/docs/history").await;
     assert_eq!(history["total"]["uptime"], 1.0);
+}
+
+/// Waits until `docs` has this many records that are counted.
+async fn until_probed(rig: &Rig, count: usize, is_counted: impl Fn(&Value) -> bool) {
+    let has_enough = |evidence: &Value| {
+        let records = evidence["records"].as_array().unwrap().iter();
+        records.filter(|record| is_counted(record)).count() >= count
+    };
+    rig.until("monitors/docs/evidence", 150, has_enough).await;
+}
+
+#[tokio::test]
+async fn a_resolver_that_becomes_slow_blames_no_server_and_hides_no_outage_at_full_size() {
+    if !crate::namespace::enter(&["localhost"]) {
+        return;
+    }
+    let mesh = Mesh::start().await;
+    let mut options = Options::new(Dialect::Modern);
+    options.bind = "[::]:8080".parse().unwrap();
+    let server = Server::start(options).await.unwrap();
+    let _agent = mesh.enrol("eu", false).await;
+    let url = "http://mcp.example.com:8080/mcp";
+    let spec = json!({ "url": url, "interval": "10s", "expect": { "max_total": "1500ms" } });
+    mesh.rig.put(spec).await;
+    mesh.until_reached("docs", 1).await;
+
+    mesh.names.as_ref().unwrap().late(2000);
+    until_probed(&mesh.rig, 4, |record| record["outcome"].is_object()).await;
+    let transitions = mesh.rig.get("monitors/docs/transitions").await;
+    let verdicts = transitions["transitions"].as_array().unwrap();
+    assert_eq!(verdicts.len(), 1, "{transitions:#}");
+
+    server.script(|script| script.status = Some(503));
+    mesh.until_message(70, "CRITICAL: docs is down").await;
+}
+
+#[tokio::test]
+async fn a_copy_that_cannot_reach_the_server_blames_it_for_nothing_at_full_size() {
+    if !crate::namespace::enter(&["localhost"]) {
+        return;
+    }
+    let mut mesh = Mesh::start().await;
+    assert!(mesh.enrol("eu", false).await.terminate().await.success());
+    let folder = mesh.rig.path("");
+    shell(&format!(
+        "cd {folder}; cp -a eu copy; cp eu.token copy.token"
+    ));
+    let _original = mesh.start_agent("eu", false).await;
+    mesh.rig.put(json!({ "interval": "10s" })).await;
+    mesh.until_reached("docs", 1).await;
+
+    // The server is on the original's loopback interface.
+    let _copy = mesh.start_agent("copy", true).await;
+    let is_excused = |record: &Value| record["outcome"]["kind"] == "inconclusive";
+    until_probed(&mesh.rig, 6, is_excused).await;
+    let incidents = mesh.rig.get("incidents?monitor=docs").await;
+    assert_eq!(incidents["incidents"], json!([]), "{incidents:#}");
+
+    mesh.rig.server.kill();
+    mesh.until_message(150, "CRITICAL: docs is down").await;
 }
