@@ -285,10 +285,7 @@ impl Tracker {
 
         let issuer_error = renewal_error(&access.credential);
         let mut member = member_facts(&change, &assessment, issuer_error);
-        // The remark about failing probes omits the explanation, to which the cause was added.
-        if assessment.cause == Cause::Failures && member.remark.is_empty() {
-            member.remark = diagnosis.cause.unwrap_or_default();
-        }
+        add_cause(&mut member.remark, diagnosis.cause, &assessment);
         if transition.verdict == Verdict::Outage
             && let Some(advice) = facts.upgrade_advice(name)
         {
@@ -359,6 +356,13 @@ fn with_upgrade(remark: &str, advice: &str, assessment: &Assessment) -> String {
     };
     let separator = if remark.is_empty() { "" } else { ". " };
     format!("{remark}{separator}{consequence} until you {advice}")
+}
+
+/// Makes a cause the remark about failing probes, which omits the explanation.
+fn add_cause(remark: &mut String, cause: Option<String>, assessment: &Assessment) {
+    if assessment.cause == Cause::Failures && remark.is_empty() {
+        *remark = cause.unwrap_or_default();
+    }
 }
 
 /// Adds a cause to an explanation. A slow tool precedes the other figures, because messages truncate them.

@@ -48,18 +48,9 @@ impl Evaluator {
         let Some(index) = self.witnesses.panel.find(agent) else {
             return;
         };
-        let view = view!(self, mesh, now);
-        let next = &mut self.timer.next_evaluation;
-        if self.late.track(&view, index, seen, host, next) {
-            self.results.ballots.votes_mut(index).fill(Vote::default());
-            self.results
-                .samples
-                .retain(|it| usize::from(it.agent) != index);
-        }
-        self.memory.disproof.track(agent, seen, host.canaries, now);
-        if self.memory.disproof.is_due(self.current.verdict) {
-            self.timer.next_evaluation = self.timer.next_evaluation.min(now);
-        }
+        let arrival = (index, seen, mesh, now);
+        self.track_backlog(arrival, host);
+
         let ttl = self.policy.ttl();
         let is_cancelled =
             matches!(seen.outcome, Outcome::Inconclusive { reason } if reason == Reason::Cancelled);
@@ -82,14 +73,7 @@ impl Evaluator {
             return;
         }
 
-        let is_excused =
-            seen.outcome != Outcome::Ok && excuses_checks(mesh.fault(agent), &seen.outcome);
-        let observations = if is_excused {
-            None
-        } else {
-            classify(&self.policy, seen)
-        };
-        let arrival = (index, seen, mesh, now);
+        let observations = self.classify_unless_excused(agent, seen, mesh);
         self.record_duration(arrival, observations.as_ref());
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
         for (level, observation) in observations.iter().flatten().enumerate() {
@@ -134,6 +118,36 @@ impl Evaluator {
             self.handle_error(arrival, observations, host);
         }
         self.decide(mesh, now);
+    }
+
+    /// Passes a result, however old, to the rules that correct the past.
+    fn track_backlog(&mut self, (index, seen, mesh, now): Arrival, host: HostFacts) {
+        let view = view!(self, mesh, now);
+        let next = &mut self.timer.next_evaluation;
+        if self.late.track(&view, index, seen, host, next) {
+            self.results.ballots.votes_mut(index).fill(Vote::default());
+            self.results
+                .samples
+                .retain(|it| usize::from(it.agent) != index);
+        }
+
+        let agent = &self.witnesses.panel.witnesses()[index].agent;
+        self.memory.disproof.track(agent, seen, host.canaries, now);
+        if self.memory.disproof.is_due(self.current.verdict) {
+            self.timer.next_evaluation = self.timer.next_evaluation.min(now);
+        }
+    }
+
+    fn classify_unless_excused(
+        &self,
+        agent: &str,
+        seen: &Seen,
+        mesh: &Mesh,
+    ) -> Option<Observations> {
+        if seen.outcome != Outcome::Ok && excuses_checks(mesh.fault(agent), &seen.outcome) {
+            return None;
+        }
+        classify(&self.policy, seen)
     }
 
     /// Asks an agent to repeat a probe that a sporadic fault has spoilt, and keeps its votes meanwhile.
