@@ -168,6 +168,11 @@ impl Notifier {
         Ok(self.list(&filter).deliveries.into_iter().rev().collect())
     }
 
+    /// Returns the latest revision of an incident that a message has described.
+    pub(crate) fn announced_revision(&self, incident: u64) -> Option<u64> {
+        notify::internal::announced_revision(&self.lock().pager.outbox, incident)
+    }
+
     /// Returns a page of deliveries, newest first.
     pub(crate) fn list(&self, filter: &DeliveryFilter) -> DeliveryList {
         self.lock().pager.outbox.list(filter)

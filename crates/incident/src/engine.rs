@@ -10,6 +10,7 @@ pub(crate) mod facts;
 mod grouping;
 pub(crate) mod ignored;
 mod inhibitions;
+pub(crate) mod joiners;
 pub(crate) mod notes;
 pub(crate) mod observe;
 mod past;
@@ -83,6 +84,8 @@ pub enum Write {
 struct Dirty {
     /// For each incident, whether clients can see a difference.
     headers: BTreeMap<u64, bool>,
+    /// The incidents that have opened or alerted again.
+    alerts: BTreeSet<u64>,
     members: BTreeSet<(u64, String)>,
     entries: BTreeSet<(u64, u64)>,
     tracks: BTreeSet<Subject>,
@@ -134,6 +137,7 @@ impl Engine {
             record: Record::new(record.header),
             active: BTreeMap::new(),
             failing: 0,
+            by_alert: BTreeMap::new(),
             unanswered: 0,
         };
         let header = &current.record.header;
@@ -156,6 +160,7 @@ impl Engine {
         current.record.timeline = record.timeline;
         self.incidents.insert(id, current);
         self.schedule_storm_alert(id);
+        self.schedule_joiner_alert(id);
         self.schedule_end(id);
     }
 
@@ -224,6 +229,7 @@ impl Engine {
     fn create(&mut self, kind: IncidentKind, severity: IncidentSeverity, now: Ms) -> u64 {
         self.last_id += 1;
         self.restore(Record::new(Header::new(self.last_id, kind, severity, now)));
+        self.dirty.alerts.insert(self.last_id);
         self.last_id
     }
 
@@ -299,6 +305,11 @@ impl Engine {
     /// timeline's text if none of them is active.
     fn evaluate(&mut self, id: u64, resolution: &str, now: Ms) {
         self.acknowledge_if_answered(id, now);
+        self.derive_state(id, resolution, now);
+        self.plan_joiner_alert(id, now);
+    }
+
+    fn derive_state(&mut self, id: u64, resolution: &str, now: Ms) {
         let Some(current) = self.incidents.get(&id) else {
             return;
         };

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::audience::Joining;
 use crate::engine::facts::StoredFacts;
+use crate::engine::joiners::Joiner;
 use crate::engine::responses::Response;
 use crate::local_fault::LocalFault;
 use crate::{Details, FLAP_HOLD, FLAP_WINDOW, MonitorInfo, Ms, SETTLE_DELAY};
@@ -65,6 +66,8 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) response: Option<Response>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) joiner: Option<Joiner>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) local_fault: Option<LocalFault>,
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub(crate) history: History,
@@ -95,6 +98,7 @@ impl Member {
             changes: Vec::new(),
             joining: None,
             response: None,
+            joiner: None,
             local_fault: None,
             history: History::default(),
         }
@@ -107,6 +111,11 @@ impl Member {
             MemberState::Recovered => self.settles_at.is_some(),
             MemberState::Paused | MemberState::Deleted | MemberState::Moved => false,
         }
+    }
+
+    /// Returns the severity of the present problem, unless it has ended or is muted.
+    pub(crate) fn failing_severity(&self) -> Option<IncidentSeverity> {
+        (self.state == MemberState::Failing).then_some(self.observed_severity)
     }
 
     /// Returns whether the last episode is over, so that the alert stays open only for a further flap.

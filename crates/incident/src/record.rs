@@ -49,6 +49,9 @@ pub struct Header {
     /// Set if the members share only their team and the time of their outages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) storm: Option<Storm>,
+    /// When the incident alerts for the members that have joined since its last alert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) joiner_alert_at: Option<Ms>,
     /// The channels that the members reach. `None` for a manual incident, and for one that
     /// release 0.2.0 opened.
     pub(crate) team: Option<Team>,
@@ -103,6 +106,7 @@ impl Header {
             common_hosting: None,
             is_hosting_outage: false,
             storm: None,
+            joiner_alert_at: None,
             team: None,
             routed_at: None,
             rewound_by: None,

@@ -7,6 +7,7 @@ mod changes;
 mod endings;
 mod expiries;
 mod grouping;
+mod joiners;
 mod lifecycle;
 mod paths;
 mod places;
@@ -58,6 +59,8 @@ struct World {
     /// How often a critical incident has asked for attention.
     pages: usize,
     groups_storms: bool,
+    /// The revision of the newest incident that users have last been told of.
+    seen_revision: Option<u64>,
 }
 
 impl World {
@@ -198,12 +201,16 @@ impl World {
     }
 
     /// Runs steps that are separated by `;`: `MONITOR STATE`, a number of seconds, `ack`,
-    /// `resolve`, `snooze SECONDS`, `route MONITOR CHANNEL...`, `= OUTLINE`, `pages COUNT` or `group-storms`. The
-    /// engine is restarted after each step.
+    /// `resolve`, `snooze SECONDS`, `route MONITOR CHANNEL...`, `= OUTLINE`, `pages COUNT`, `tell` or
+    /// `group-storms`. After `tell`, users know only what had happened by then. The engine is restarted after each step.
     fn run(script: &str) -> Self {
         let mut world = Self::default();
         for step in script.split(';').map(str::trim) {
             let (now, last) = (world.now(), world.engine.last_id());
+            let author = Author {
+                seen_revision: world.seen_revision,
+                ..Author::unrestricted("ops")
+            };
             if let Some(expected) = step.strip_prefix('=') {
                 let elapsed = world.elapsed;
                 assert_eq!(
@@ -220,26 +227,22 @@ impl World {
                 let snooze = seconds.parse::<Ms>().unwrap() * 1000;
                 world
                     .engine
-                    .resolve(last, None, Author::unrestricted("ops"), Some(snooze), now)
+                    .resolve(last, None, author, Some(snooze), now)
                     .unwrap();
             } else if let Some(route) = step.strip_prefix("route ") {
                 let mut words = route.split(' ').map(str::to_owned);
                 world.teams.insert(words.next().unwrap(), words.collect());
             } else if let Some((monitor, state)) = step.split_once(' ') {
                 world.set(monitor, state);
+            } else if step == "tell" {
+                world.seen_revision = Some(world.incident(last).revision);
             } else if step == "group-storms" {
                 world.groups_storms = true;
             } else if step == "ack" {
-                world
-                    .engine
-                    .acknowledge(last, None, Author::unrestricted("ops"), now)
-                    .unwrap();
+                world.engine.acknowledge(last, None, author, now).unwrap();
             } else {
                 assert_eq!(step, "resolve");
-                world
-                    .engine
-                    .resolve(last, None, Author::unrestricted("ops"), None, now)
-                    .unwrap();
+                world.engine.resolve(last, None, author, None, now).unwrap();
             }
             world.commit();
             world.restart();

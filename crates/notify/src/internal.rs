@@ -9,7 +9,7 @@ pub use crate::outbox::ack_links::{
 };
 pub use crate::outbox::alarms::{Alarm, channel_alarms};
 pub use crate::outbox::attempts::is_for_former_destination;
-pub use crate::outbox::incidents::{pause_routing, resume_routing};
+pub use crate::outbox::incidents::{announced_revision, pause_routing, resume_routing};
 pub use crate::outbox::rewind::rewind;
 pub use crate::outbox::routing::{agent_warning_channels, has_labels, mesh_owners};
 pub use crate::outbox::timing::Timing;

@@ -7,7 +7,7 @@ use askama::Template;
 use crate::format::{Moment as _, Text as _};
 use crate::state::Tone;
 
-/// `GET /ui/ack?token=TOKEN`. Its form posts `token` and `name` to `/ui/ack`.
+/// `GET /ui/ack?token=TOKEN`. Its form posts `token`, `revision` and `name` to `/ui/ack`.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "ack.html")]
 pub struct AckPage<'a> {

@@ -167,12 +167,13 @@ pub(super) async fn acknowledge(
     Extension(caller): Extension<Caller>,
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
+    query: Query,
     Action(action): Action<IncidentAction>,
 ) -> Result<axum::Json<Value>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
     let incident = incidents
-        .acknowledge(id, author(&caller, &actor), action)
+        .acknowledge(id, responder(&caller, &actor, &query)?, action)
         .await?;
     Ok(check_note(&state, incident, is_public))
 }
@@ -235,12 +236,13 @@ pub(super) async fn resolve(
     Extension(caller): Extension<Caller>,
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
+    query: Query,
     Action(action): Action<IncidentResolution>,
 ) -> Result<axum::Json<Value>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
     let incident = incidents
-        .resolve(id, author(&caller, &actor), action)
+        .resolve(id, responder(&caller, &actor, &query)?, action)
         .await?;
     Ok(check_note(&state, incident, is_public))
 }
@@ -280,7 +282,17 @@ const fn author<'a>(caller: &'a Caller, name: &'a str) -> Author<'a> {
     Author {
         name,
         monitors: caller.monitors.as_ref(),
+        seen_revision: None,
     }
+}
+
+/// Returns the author of an acknowledgement or a snooze.
+fn responder<'a>(caller: &'a Caller, name: &'a str, query: &Query) -> Result<Author<'a>, Problem> {
+    let parse = |text: &str| text.parse().map_err(|_| "must be an incident's `revision`");
+    Ok(Author {
+        seen_revision: query.value("revision", parse)?,
+        ..author(caller, name)
+    })
 }
 
 /// Returns the ID of an incident that the caller may act on. A restricted key needs a member in it.

@@ -197,6 +197,7 @@ impl Incidents {
         author: Author<'_>,
         action: IncidentAction,
     ) -> Result<Incident, ActionError> {
+        let author = self.with_announcements(id, author);
         let note = optional_note(action.note.as_deref(), action.public)?;
         self.change(id, author, |engine, now| {
             engine.acknowledge(id, note.clone(), author, now)
@@ -208,15 +209,16 @@ impl Incidents {
     pub(crate) async fn acknowledge_if(
         &self,
         id: u64,
-        actor: &str,
+        author: Author<'_>,
         is_covered: impl Fn(&Incident) -> bool,
     ) -> Result<Incident, ActionError> {
-        self.change(id, Author::unrestricted(actor), |engine, now| {
+        let author = self.with_announcements(id, author);
+        self.change(id, author, |engine, now| {
             if engine
                 .record(id)
                 .is_some_and(|record| is_covered(&record.render(|_| true)))
             {
-                engine.acknowledge(id, None, Author::unrestricted(actor), now)?;
+                engine.acknowledge(id, None, author, now)?;
             }
             Ok(())
         })
@@ -267,6 +269,7 @@ impl Incidents {
         author: Author<'_>,
         action: IncidentResolution,
     ) -> Result<Incident, ActionError> {
+        let author = self.with_announcements(id, author);
         let note = optional_note(action.note.as_deref(), action.public)?;
         let snooze = action
             .snooze
@@ -282,6 +285,15 @@ impl Incidents {
             engine.resolve(id, note.clone(), author, snooze, now)
         })
         .await
+    }
+
+    /// Adds what the channels have received to what the author has seen of an incident.
+    fn with_announcements<'a>(&self, id: u64, author: Author<'a>) -> Author<'a> {
+        let announced = self.sources.notifier.announced_revision(id);
+        Author {
+            seen_revision: author.seen_revision.max(announced),
+            ..author
+        }
     }
 
     /// Applies and commits a change of an existing incident.

@@ -7,6 +7,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Redirect};
 use http::StatusCode;
 use http::request::Parts;
+use incident::internal::Author;
 use pages::Template as _;
 use pages::internal::AckPage;
 
@@ -102,8 +103,9 @@ pub(super) async fn submit(State(web): State<Arc<Web>>, request: Request) -> Pag
     };
     if seen.state == IncidentState::Open {
         let entry = Entry::new(address, ACTION, StatusCode::SEE_OTHER.as_u16());
+        let revision = form.get("revision").parse().ok();
         // A phone that loses its connection must not leave the change unrecorded.
-        tokio::spawn(acknowledge(state, claims, actor, entry))
+        tokio::spawn(acknowledge(state, claims, actor, revision, entry))
             .await
             .map_err(Failure::internal)??;
     }
@@ -114,13 +116,18 @@ async fn acknowledge(
     state: Arc<AppState>,
     claims: AckClaims,
     actor: String,
+    seen_revision: Option<u64>,
     mut entry: Entry,
 ) -> Result<(), Failure> {
     let is_covered = |incident: &Incident| covered(&state, &claims, incident).is_ok();
+    let author = Author {
+        seen_revision,
+        ..Author::unrestricted(&actor)
+    };
     let result = state
         .features
         .incidents
-        .acknowledge_if(claims.incident, &actor, is_covered)
+        .acknowledge_if(claims.incident, author, is_covered)
         .await;
     let incident =
         result.map_err(|error| Failure::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;

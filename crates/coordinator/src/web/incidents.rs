@@ -182,7 +182,9 @@ pub(super) async fn resolve(Extension(visit): Extension<Visit>, Path(id): Path<S
 
 async fn act(visit: Visit, id: &str, action: &str, body: Value, notice: &str) -> Page {
     let path = format!("/incidents/{}", encode(id));
-    match visit.api.post(&format!("{path}/{action}"), &body).await {
+    let revision = [("revision", visit.form.get("revision"))];
+    let target = with_query(&format!("{path}/{action}"), &revision);
+    match visit.api.post(&target, &body).await {
         Ok(response) => {
             let is_shown = decode::<ChangedIncident>(response)
                 .await?

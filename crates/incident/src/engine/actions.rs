@@ -110,15 +110,16 @@ impl Engine {
         &mut self,
         id: u64,
         note: Option<Note>,
-        actor: &str,
+        author: Author<'_>,
         now: Ms,
     ) -> Result<(), ActionError> {
+        let actor = author.name;
         let header = self.header(id).ok_or(ActionError::Unknown)?;
         if header.resolved_at.is_some() {
             return Err(ActionError::Resolved);
         }
         let is_new = header.acknowledged.is_none();
-        self.add_note(id, note, Author::unrestricted(actor), now)?;
+        self.add_note(id, note, author, now)?;
         if is_new {
             self.edit(id, now, |h| h.acknowledged = Some((now, actor.to_owned())));
             self.update_members(id, Member::handle_response);
@@ -127,6 +128,8 @@ impl Engine {
                 id,
                 Entry::new(TimelineEvent::Acknowledged, text, now).by(actor),
             );
+            self.cover_joiners(id, author);
+            self.plan_joiner_alert(id, now);
         }
         Ok(())
     }
@@ -136,10 +139,11 @@ impl Engine {
     pub(super) fn resolve_all(
         &mut self,
         id: u64,
-        actor: &str,
+        author: Author<'_>,
         snooze: Option<Ms>,
         now: Ms,
     ) -> Result<(), ActionError> {
+        let actor = author.name;
         let header = self.header(id).ok_or(ActionError::Unknown)?;
         let is_manual = header.manual_title.is_some();
         let changes_snooze = snooze.is_some() && header.snoozed_until.is_some();
@@ -173,6 +177,9 @@ impl Engine {
         });
         self.log(id, Entry::new(TimelineEvent::Resolved, text, now).by(actor));
         self.schedule_end(id);
+
+        self.cover_joiners(id, author);
+        self.plan_joiner_alert(id, now);
         Ok(())
     }
 

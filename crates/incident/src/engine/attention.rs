@@ -56,7 +56,9 @@ impl Engine {
             .active
             .last_key_value()
             .map(|(severity, _)| *severity);
+        self.dirty.alerts.insert(id);
         self.edit(id, now, |header| {
+            header.joiner_alert_at = None;
             header.raised_at = now.max(header.raised_at + 1);
             header.acknowledged = None;
             header.storm = header.storm.map(|_| Storm::alerted(now));

@@ -11,8 +11,6 @@ use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
 const MAX_CANDIDATES: usize = 16;
 /// How long after an incident opens its members are regrouped when their place changes.
 const SETTLING: Ms = 2 * crate::MINUTE;
-/// Failures that begin within this time can have one cause. It covers the default interval and a timeout.
-const TOGETHER: Ms = 75_000;
 /// Number of an incident's members with which a new failure is compared.
 const MAX_COMPARED: usize = 64;
 
@@ -57,9 +55,13 @@ impl Engine {
                 .find(|it| now < it.join_until && !it.is_hosting_outage)
         });
         let new_place = new_place.filter(|_| same_place.is_none());
+        let has_paged_elsewhere =
+            |own: &Header| other.is_some_and(|other| other.severity.min(severity) > own.severity);
         let chosen = match own {
             Some(_) if same_place.is_some() => same_place,
-            Some(own) if !is_outage || own.is_hosting_outage => Some(own),
+            Some(own) if !is_outage || own.is_hosting_outage && !has_paged_elsewhere(own) => {
+                Some(own)
+            }
             // A fault at a hosting provider can begin with lesser verdicts. Each monitor moves to
             // the provider's incident as its outage is confirmed.
             Some(own) => other
@@ -77,20 +79,10 @@ impl Engine {
         let (id, event) = match chosen {
             Some(id) if own == Some(id) => (id, TimelineEvent::Transition),
             Some(id) => (id, TimelineEvent::Joined),
-            None => {
-                let id = self.create(seen.subject.kind, severity, now);
-                self.edit(id, now, |header| {
-                    header.common_hosting = Some(hosting.to_owned());
-                    header.team = Some(team);
-                });
-                for key in keys(seen, condition)
-                    .into_iter()
-                    .chain(place_keys(seen, condition))
-                {
-                    self.add_group(id, key, now);
-                }
-                (id, TimelineEvent::Opened)
-            }
+            None => (
+                self.open(seen, condition, severity, team, now),
+                TimelineEvent::Opened,
+            ),
         };
         if let Some(key) = new_place {
             self.add_group(id, key, now);
@@ -100,6 +92,28 @@ impl Engine {
             self.add_group(id, hosting_key(hosting), now);
         }
         (id, event)
+    }
+
+    /// Creates the incident for a problem, with the keys under which others find it.
+    fn open(
+        &mut self,
+        seen: &Observation,
+        condition: &Condition,
+        severity: IncidentSeverity,
+        team: Team,
+        now: Ms,
+    ) -> u64 {
+        let id = self.create(seen.subject.kind, severity, now);
+        self.edit(id, now, |header| {
+            header.common_hosting = Some(seen.hosting().to_owned());
+            header.team = Some(team);
+        });
+
+        let places = place_keys(seen, condition);
+        for key in keys(seen, condition).into_iter().chain(places) {
+            self.add_group(id, key, now);
+        }
+        id
     }
 
     /// Returns the newest incidents of `team` with a group key that no user has responded to. A
@@ -155,9 +169,9 @@ impl Engine {
             Group::Key(key) | Group::Lasting(key) => find(key.clone(), false),
             Group::Hosting => {
                 let keys = [hosting_key(hosting), regional_key(hosting)];
-                keys.into_iter().find_map(|key| {
-                    candidates(key, true).find(|header| self.is_alike(header.id, seen, condition))
-                })
+                let all = keys.into_iter().flat_map(|key| candidates(key, true));
+                let alike = all.filter(|header| self.is_alike(header.id, seen, condition));
+                alike.min_by_key(|header| std::cmp::Reverse(header.severity))
             }
             Group::Scope { is_hosting_failing } => {
                 let outage = find(hosting_key(hosting), true).filter(|_| *is_hosting_failing);
@@ -167,7 +181,7 @@ impl Engine {
         found.or_else(same_place)
     }
 
-    /// Returns whether a member fails together with the subject, in the same way or on the same server.
+    /// Returns whether a member fails in the same way as the subject, or on the same server.
     /// A common hosting provider alone means little, because most teams have only one domain.
     fn is_alike(&self, id: u64, seen: &Observation, condition: &Condition) -> bool {
         let server = seen.monitor.as_ref().map(|monitor| &monitor.server);
@@ -176,9 +190,8 @@ impl Engine {
             .into_iter()
             .flat_map(|record| record.members.values());
         members.take(MAX_COMPARED).any(|member| {
-            member.since.abs_diff(condition.since) <= TOGETHER
-                || member.details.reason == condition.details.reason
-                    && member.details.scope == condition.details.scope
+            member.details.reason == condition.details.reason
+                && member.details.scope == condition.details.scope
                 || member.monitor.as_ref().map(|monitor| &monitor.server) == server
         })
     }

@@ -234,6 +234,10 @@ impl Engine {
         self.put_member(id, &subject.name, member.clone());
         if onset == Onset::New {
             self.announce(id, &member, event == TimelineEvent::Opened, now);
+            let is_worse = before.is_none_or(|before| before.severity < member.severity);
+            if is_worse || event != TimelineEvent::Transition {
+                self.record_joiner(id, subject);
+            }
         } else if onset == Onset::Returns && self.incidents[&id].failing == 1 {
             self.edit(id, now, |header| header.restart_at(member.since));
         }

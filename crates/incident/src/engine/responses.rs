@@ -24,6 +24,9 @@ pub struct Author<'a> {
     pub name: &'a str,
     /// The monitors to which the user is restricted.
     pub monitors: Option<&'a BTreeSet<String>>,
+    /// The latest revision of the incident that a message or a page has shown the user. Without one,
+    /// a response covers the incident as it is now.
+    pub seen_revision: Option<u64>,
 }
 
 impl<'a> Author<'a> {
@@ -33,6 +36,7 @@ impl<'a> Author<'a> {
         Self {
             name,
             monitors: None,
+            seen_revision: None,
         }
     }
 
@@ -66,12 +70,13 @@ impl<'a> Author<'a> {
         }
     }
 
-    /// Returns copies of the author's rows.
+    /// Returns copies of the rows that the author may act on, and has been told of.
     fn members(self, record: &Record) -> Vec<(String, Member)> {
         let own = record
             .members
             .iter()
-            .filter(|(name, _)| self.covers(member_name(name)));
+            .filter(|(name, _)| self.covers(member_name(name)))
+            .filter(|(_, member)| member.is_known_to(self, &record.header));
         own.map(|(name, member)| (name.clone(), member.clone()))
             .collect()
     }
@@ -110,6 +115,7 @@ impl Member {
             actor: author.name.to_owned(),
             snoozed_until,
         });
+        self.joiner = None;
         self.handle_response();
     }
 }
@@ -127,7 +133,7 @@ impl Engine {
         now: Ms,
     ) -> Result<(), ActionError> {
         if author.monitors.is_none() {
-            return self.acknowledge_all(id, note, author.name, now);
+            return self.acknowledge_all(id, note, author, now);
         }
         let record = self.record(id).ok_or(ActionError::Unknown)?;
         let seen = Perspective::new(record, |name| author.covers(name)).header();
@@ -154,6 +160,7 @@ impl Engine {
             });
         }
         self.acknowledge_if_answered(id, now);
+        self.plan_joiner_alert(id, now);
         Ok(())
     }
 
@@ -173,7 +180,7 @@ impl Engine {
         self.add_note(id, note, author, now)?;
         let record = self.record(id).ok_or(ActionError::Unknown)?;
         if author.covers_all(record) {
-            return self.resolve_all(id, author.name, snooze, now);
+            return self.resolve_all(id, author, snooze, now);
         }
         let seen = Perspective::new(record, |name| author.covers(name)).header();
         if record.header.resolved_at.is_some() || seen.resolved_at.is_some() && snooze.is_none() {

@@ -100,6 +100,7 @@ impl Engine {
                 &mut it.resolved_at,
                 &mut it.cleared_at,
                 &mut it.snoozed_until,
+                &mut it.joiner_alert_at,
             ];
             always
                 .into_iter()
@@ -115,5 +116,6 @@ impl Engine {
         }
         self.schedule_end(id);
         self.schedule_storm_alert(id);
+        self.schedule_joiner_alert(id);
     }
 }

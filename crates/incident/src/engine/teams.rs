@@ -82,6 +82,11 @@ impl Engine {
         let teams = teams_of(&[MemberState::Failing, MemberState::Muted]);
         let recovered = teams_of(&[MemberState::Recovered]);
         let is_open = record.header.resolved_at.is_none();
+        // New routes must not page a channel again that already has the alert.
+        if teams.iter().any(|(team, _)| *team != own) {
+            self.update_members(id, |member| member.joiner = None);
+            self.plan_joiner_alert(id, now);
+        }
         if let Some((first, _)) = teams.first().or(recovered.first().filter(|_| is_open))
             && teams.iter().chain(&recovered).all(|(team, _)| *team != own)
             && recovered.iter().all(|(team, _)| team == first)
@@ -166,6 +171,7 @@ impl Engine {
         self.memberships.insert(subject.clone(), id);
         self.put_member(id, &subject.name, member.clone());
         self.announce(id, &member, other.is_none(), now);
+        self.record_joiner(id, subject);
         self.edit(id, now, |header| {
             let own = origin
                 .evidence

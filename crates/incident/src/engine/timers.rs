@@ -19,6 +19,8 @@ pub(super) enum Timer {
     End(u64),
     /// A storm alerts for the members that have failed since its last alert.
     Storm(u64),
+    /// An incident alerts for members that joined it without an alert.
+    Joiners(u64),
     /// The snooze of one member ends.
     Snooze(Subject),
 }
@@ -70,6 +72,7 @@ impl Engine {
                 Timer::Snooze(subject) => self.end_member_snooze(&subject, due, now),
                 Timer::End(id) => self.end(id, due, now),
                 Timer::Storm(id) => self.raise_storm_if_due(id, now),
+                Timer::Joiners(id) => self.alert_for_joiners(id, due, now),
             }
         }
         self.timers.extend(postponed);

@@ -23,7 +23,12 @@ impl World {
         let monitors = (name != ADMIN).then_some(&own);
         let (id, now) = (self.engine.last_id(), self.now());
 
-        let result = action(&mut self.engine, id, Author { name, monitors }, now);
+        let author = Author {
+            monitors,
+            ..Author::unrestricted(name)
+        };
+
+        let result = action(&mut self.engine, id, author, now);
         self.commit();
         self.restart();
         result

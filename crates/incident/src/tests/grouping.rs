@@ -24,12 +24,12 @@ fn groups_by_hosting_or_scope_for_five_minutes() {
 }
 
 #[test]
-fn servers_under_one_domain_share_an_incident_only_if_they_fail_together_or_alike() {
+fn servers_under_one_domain_share_an_incident_only_if_they_fail_alike() {
     for script in [
         "a@h outage! server_5xx; 180; b@h outage! tcp_refused; = critical critical",
         "a@h outage! server_5xx; 180; b@h outage! server_5xx; = critical",
-        "a@h outage! server_5xx; 60; b@h outage! tcp_refused; = critical",
-        "a@h outage! server_5xx; 60; b@h outage! tcp_refused; 200; c@h outage! tcp_refused; = critical",
+        "a@h outage! server_5xx; 20; b@h outage! tcp_refused; = critical critical; pages 2",
+        "a@h outage! server_5xx; 5; b@h outage! server_5xx; 5; c@h outage! server_5xx; 3600; pages 1",
         "a@h outage! server_5xx; 100; b@h outage! tcp_refused; 100; c@h outage! server_5xx; = critical critical",
     ] {
         World::run(script);

@@ -116,7 +116,6 @@ proptest! {
         prop_assert_eq!(open.len(), 1);
         prop_assert_eq!(open[0].members.len(), 8);
         prop_assert!(resolved.iter().all(|other| other.severity == IncidentSeverity::Warning));
-        // Only a regional verdict that does not yet show the shared fault gets its own warning.
-        prop_assert!(resolved.is_empty() || lesser.contains(&"regional us"));
+        prop_assert_eq!(world.pages, 1);
     }
 }

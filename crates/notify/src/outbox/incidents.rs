@@ -67,6 +67,14 @@ pub fn resume_routing(outbox: &mut Outbox, now: Ms) {
     }
 }
 
+/// Returns the latest revision of an incident that a message has described, if any channel has its alert.
+#[must_use]
+pub fn announced_revision(outbox: &Outbox, id: u64) -> Option<u64> {
+    let threads = outbox.tracked.get(&id)?.threads.values();
+    let open = threads.filter(|thread| thread.is_open);
+    open.map(|thread| thread.revision).max()
+}
+
 impl Outbox {
     /// Returns the IDs of the open and recently resolved incidents. After a restart, pass each of
     /// them to [`Self::handle_incident`].

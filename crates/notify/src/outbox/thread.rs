@@ -77,6 +77,8 @@ pub(super) struct Thread {
     /// Since when the facts have differed from those of the latest message.
     changed_at: Option<Ms>,
     pub(super) monitors: Vec<String>,
+    /// The incident's revision in the latest message with facts.
+    pub(super) revision: u64,
     /// The number of members that had recovered at the latest message.
     recovered: usize,
     /// When the latest message was queued.
@@ -299,6 +301,7 @@ impl Thread {
             self.fingerprints.insert(0, fingerprint);
             self.fingerprints.truncate(MAX_FINGERPRINTS);
             self.extent = view.extent();
+            self.revision = view.incident.revision;
             self.recovered = view.recovered_count();
             self.changed_at = None;
         }

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use super::distractions::{Distraction, INTERRUPTION};
+use super::distractions::{Distraction, INTERRUPTION, NEIGHBOUR_OVERLAP, Response};
 use super::{FAULT_START, Fault, Order, Pair, rules};
 use crate::hosts::{Breakage, Trouble};
 use crate::truth::Obstacle;
@@ -21,6 +21,8 @@ enum Told {
     Blame(u64),
     /// The page on time, and a start and an end that are off by at most this much.
     RoughTimes(u64),
+    /// An update of another monitor's alert, and a page this long after that monitor has recovered.
+    PageAfterNeighbour(u64),
     Nothing,
 }
 
@@ -138,6 +140,15 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         covers: |pair| pair.distraction == Distraction::Obstacle(Obstacle::RequestQuota),
     },
     BlindSpot {
+        situation: "Another monitor with the same host or error has just paged, and was acknowledged only at the pager.",
+        reason: "One fault pages once, and Parallax does not see that acknowledgement.",
+        told: Told::PageAfterNeighbour(2),
+        covers: |pair| {
+            pair.distraction == Distraction::SameHost(Response::AcknowledgedAtPager)
+                && pair.order == Order::JustBefore
+        },
+    },
+    BlindSpot {
         situation: "The coordinator is cut off from its agents for a few minutes.",
         reason: "The agents buffer their results, and the page comes when those arrive.",
         told: Told::LatePage(1 + INTERRUPTION.div_ceil(60)),
@@ -198,6 +209,13 @@ pub(super) fn check(
             let expected = expected.ok_or("a healthy server has no times")?;
             return rules::compare(pair, account, expected, minutes * 60).map(|()| row);
         }
+        Told::PageAfterNeighbour(minutes) => {
+            let deadline = FAULT_START + NEIGHBOUR_OVERLAP + minutes * 60 + rules::MAX_DELAY;
+            if rules::page(account).is_none_or(|page| page.at > deadline) {
+                return Err("no page after the other monitor's recovery".to_owned());
+            }
+            (true, 2)
+        }
         Told::Nothing => return Ok(row),
         Told::Page(minutes) | Told::LatePage(minutes) => (true, minutes),
         Told::Warning(minutes) | Told::Blame(minutes) => (false, minutes),
@@ -234,6 +252,9 @@ pub fn blind_spots_table() -> String {
             }
             Told::RoughTimes(minutes) => {
                 format!("The page on time, but a duration that can be off by {minutes} minutes")
+            }
+            Told::PageAfterNeighbour(minutes) => {
+                format!("An update, and a page {minutes} minutes after that monitor recovers")
             }
             Told::Nothing => "**Nothing**".to_owned(),
         };

@@ -20,6 +20,8 @@ use crate::world::Act;
 pub(super) const LONG_SPAN: u64 = 180;
 /// How long the coordinator is cut off, and how long maintenance continues into the fault, in seconds.
 pub(super) const INTERRUPTION: u64 = 150;
+/// How long into the fault the other monitor keeps failing, in seconds.
+pub(super) const NEIGHBOUR_OVERLAP: u64 = 240;
 /// The other monitor of the same team.
 const NEIGHBOUR: usize = 2;
 
@@ -237,6 +239,10 @@ impl Distraction {
                 let mut acts = vec![
                     step(at - 45, Step::Deploy(NEIGHBOUR)),
                     step(at - 40, Step::Set(NEIGHBOUR, Target::Erroring)),
+                    step(
+                        fault_at + NEIGHBOUR_OVERLAP,
+                        Step::Set(NEIGHBOUR, Target::Healthy),
+                    ),
                 ];
                 acts.extend(respond(at + 10, response, Channel::PagerA));
                 acts.extend(matches!(self, Self::SameHost(_)).then_some((0, Act::ShareHost)));

@@ -1,6 +1,6 @@
 //! The pairs that should hold, and do not yet. Each fails the test as soon as it holds.
 
-use super::distractions::{Distraction, Response};
+use super::distractions::Distraction;
 use super::{Fault, Order, Pair};
 use crate::hosts::Breakage;
 use crate::truth::Obstacle;
@@ -19,11 +19,6 @@ pub(super) fn contains(pair: &Pair) -> bool {
         }
         // A limit on calls pauses the handshake too.
         Distraction::Obstacle(Obstacle::CallQuota) => fault != Fault::ToolError,
-        // The monitor joins an alert as an update, which notifies nobody.
-        Distraction::SameDomain(Response::AcknowledgedAtPager)
-        | Distraction::SameHost(Response::AcknowledgedAtPager) => {
-            pair.order == Order::JustBefore && fault != Fault::Lockout
-        }
         // The failures within the span count as a partial outage.
         Distraction::LongSpan => pair.agents > 1 && fault != Fault::Lockout,
         // The backlog does not fill the outage's time without data.

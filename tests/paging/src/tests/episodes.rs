@@ -67,7 +67,7 @@ fn a_snooze_covers_flaps_only_if_its_author_saw_one() {
         (240, Set(1, Healthy)),
         (240, Set(1, Stopped)),
     ];
-    assert_eq!(play(setup, &steps).pages(PagerDuty(1)), 3);
+    assert_eq!(play(setup, &steps).pages(PagerDuty(1)), 2);
 }
 
 #[test]

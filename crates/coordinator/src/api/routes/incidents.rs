@@ -14,6 +14,7 @@ use crate::api::incidents;
 use crate::api::operation::Operation;
 use crate::api::policy::Auth::Key;
 use crate::api::policy::Restriction::CheckedByHandler;
+use crate::api::query::QueryRule;
 
 pub(super) fn operations() -> Vec<Operation> {
     let (read, respond) = (Key(Read, CheckedByHandler), Key(Respond, CheckedByHandler));
@@ -27,7 +28,7 @@ pub(super) fn operations() -> Vec<Operation> {
         Operation::get("/api/v1/incidents/{id}", read, incidents::show)
             .named("getIncident", "Get an incident with its failures, timeline and deliveries")
             .response::<IncidentDetail>(OK),
-        Operation::post("/api/v1/incidents/{id}/ack", respond, incidents::acknowledge)
+        with_revision(Operation::post("/api/v1/incidents/{id}/ack", respond, incidents::acknowledge))
             .named(
                 "acknowledgeIncident",
                 "Acknowledge an incident. This stops reminders and escalation until a failure is new or worse.",
@@ -56,7 +57,7 @@ pub(super) fn operations() -> Vec<Operation> {
         Operation::delete("/api/v1/incidents/{id}/false-alarm", respond, incidents::unmark_false_alarm)
             .named("unmarkFalseAlarm", "Show an incident and its downtime on status pages again")
             .response::<IncidentDetail>(OK),
-        Operation::post("/api/v1/incidents/{id}/resolve", respond, incidents::resolve)
+        with_revision(Operation::post("/api/v1/incidents/{id}/resolve", respond, incidents::resolve))
             .named(
                 "resolveIncident",
                 "Resolve an incident. It reopens if its problem outlasts the snooze or gets worse.",
@@ -65,6 +66,16 @@ pub(super) fn operations() -> Vec<Operation> {
             .response::<ChangedIncident>(OK)
             .errors(&[StatusCode::CONFLICT]),
     ]
+}
+
+fn with_revision(operation: Operation) -> Operation {
+    operation
+        .query_param(
+            "revision",
+            "The `revision` of the incident that the user has seen. A member that joined later alerts, unless a message has announced it",
+            json!({ "type": "integer", "minimum": 0 }),
+        )
+        .query_rules(&[QueryRule::IgnoreUnknown, QueryRule::AllowRepeated])
 }
 
 fn list() -> Operation {
