@@ -1,33 +1,27 @@
-//! Turns verdict transitions into observations for the incident engine.
+//! Gives the incident engine the feed of verdict transitions, and reviews refusals between them.
 
 mod evidence;
+mod reading;
 
 use api_types::incidents::{IncidentKind, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Cause, Closure, Credential, Impact, LATE_DEPLOY, Part,
-    first_failure, is_refusal, needs_history, shows_success,
+    Access, Answer, Assessment, Closure, Impact, first_failure, is_refusal, needs_history,
+    shows_success,
 };
-use incident::internal::{Update, edit_sentence, member_facts, observations};
-use incident::{Ms, Signal};
-use model::verdict::Verdict;
+use incident::Ms;
+use incident::internal::Update;
 use verdict::Transition;
-use verdict::internal::{is_past_outage, is_path_finding, late_successes};
+use verdict::internal::{is_past_outage, late_successes};
 
 use crate::detectors::network::path_warning;
-use crate::facts::{Facts, suspected_edit, witness};
+use crate::facts::{Facts, witness};
 use crate::findings::Logins;
 use crate::tracker::Tracker;
 use evidence::change;
+use reading::Reading;
 
 /// Maximum number of monitors that one scan reviews. Later scans review the others.
 const MAX_REVIEWS: usize = 64;
-
-/// What a transition shows.
-struct Reading {
-    verdict: Update,
-    anomaly: Update,
-    access: Access,
-}
 
 impl Tracker {
     /// Applies the next transition of the feed.
@@ -246,131 +240,5 @@ impl Tracker {
             }
         }
         Ok(())
-    }
-
-    /// Returns `None` for a deleted monitor, which the periodic scan removes from its incidents.
-    async fn read_transition<E>(
-        &self,
-        facts: &impl Facts<E>,
-        name: &str,
-        transition: &Transition,
-    ) -> Result<Option<Reading>, E> {
-        let mut known = self.engine.known_access(name);
-        if let Some(history) = self.histories.get(name) {
-            known.is_setup_mistake = history.is_unproven;
-        }
-        let Some(diagnosis) = facts.diagnose(name, transition, known).await? else {
-            return Ok(None);
-        };
-
-        let mut access = diagnosis.access;
-        if self.histories.get(name).is_some_and(|it| it.awaits_success) {
-            access.answer = Answer::Other;
-        }
-        access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
-        let mut assessment = Assessment::of(transition).with_access(&access);
-        (assessment.issuer, assessment.working_era) = (diagnosis.issuer, diagnosis.era);
-        if assessment.cause == Cause::MixedRollout {
-            assessment.rollout = facts.rollout(name).await;
-        }
-
-        let mut change = change(facts, name, diagnosis.monitor, transition);
-        // Missing agents can return without a transition, so the incident's lasting text leaves them out.
-        if let Some(weakness) = assessment.weakness.as_ref().filter(|it| it.is_transient) {
-            change.evidence.why = change.evidence.why.replace(&weakness.suffix(), "");
-        }
-        if let Some(cause) = &diagnosis.cause {
-            change.evidence.why = with_cause(&change.evidence.why, cause, &assessment);
-        }
-
-        let issuer_error = renewal_error(&access.credential);
-        let mut member = member_facts(&change, &assessment, issuer_error);
-        add_cause(&mut member.remark, diagnosis.cause, &assessment);
-        if transition.verdict == Verdict::Outage
-            && let Some(advice) = facts.upgrade_advice(name)
-        {
-            member.remark = with_upgrade(&member.remark, &advice, &assessment);
-        }
-        let [mut availability, mesh] = observations(change, &assessment, issuer_error);
-        if let Credential::LoginEnded { url, .. } = &access.credential {
-            member.login_url.clone_from(url);
-        } else if assessment.token_grace.is_some() && self.engine.reports_ended_login(name) {
-            // The refused probes precede the new login, or the stored tokens are not loaded yet.
-            availability.signal = Signal::Unknown;
-        }
-        // The verdict only summarises findings, which have their own warnings.
-        if is_path_finding(&transition.evidence) && facts.lists_findings(name) {
-            match path_warning(&self.engine, name) {
-                None => availability.signal = Signal::Clear,
-                Some(old) if old.reason != transition.reason => {
-                    availability.signal = Signal::Unknown
-                }
-                Some(_) => {}
-            }
-        }
-
-        if let Some(condition) = availability.condition() {
-            let since = condition.since;
-            member.edit = suspected_edit(facts, name, since).await;
-            // A lockout can begin long after the transition, and its deploy can be reported late.
-            let until = match assessment.lockout() {
-                Some(_) => transition.at.max(condition.since) + LATE_DEPLOY,
-                None => transition.at,
-            };
-            availability.deploy = facts.latest_deploy(name, until).await?;
-            if let Some(edit) = &member.edit
-                && self.engine.active_incident(&availability.subject).is_none()
-            {
-                availability.text += &format!(". The monitor was {}", edit_sentence(edit, since));
-            }
-        }
-
-        Ok(Some(Reading {
-            verdict: Update {
-                facts: Some(member),
-                ..availability.into()
-            },
-            anomaly: mesh.into(),
-            access,
-        }))
-    }
-}
-
-/// Returns why no token can be obtained, if that is known.
-fn renewal_error(credential: &Credential) -> Option<&str> {
-    if let Credential::IssuerDown { detail, .. } = credential {
-        detail.as_deref()
-    } else if let Credential::LoginEnded { detail, .. } = credential {
-        Some(detail)
-    } else {
-        None
-    }
-}
-
-/// Adds what stand-ins mean for an outage. `advice` names the agents to upgrade.
-fn with_upgrade(remark: &str, advice: &str, assessment: &Assessment) -> String {
-    let consequence = if matches!(assessment.part, Part::Tool(_)) {
-        "This alert stays open, even if the tool works again,"
-    } else {
-        "Some settings are not checked"
-    };
-    let separator = if remark.is_empty() { "" } else { ". " };
-    format!("{remark}{separator}{consequence} until you {advice}")
-}
-
-/// Makes a cause the remark about failing probes, which omits the explanation.
-fn add_cause(remark: &mut String, cause: Option<String>, assessment: &Assessment) {
-    if assessment.cause == Cause::Failures && remark.is_empty() {
-        *remark = cause.unwrap_or_default();
-    }
-}
-
-/// Adds a cause to an explanation. A slow tool precedes the other figures, because messages truncate them.
-fn with_cause(why: &str, cause: &str, assessment: &Assessment) -> String {
-    match why.split_once(". ") {
-        Some((first, figures)) if assessment.cause == Cause::Latency => {
-            format!("{first}. {cause}. {figures}")
-        }
-        Some(_) | None => format!("{why}. {cause}"),
     }
 }

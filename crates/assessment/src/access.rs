@@ -74,18 +74,19 @@ pub struct Access {
     pub is_total_limit: bool,
     /// Whether the monitor has set `page_on_refusal`. The label of that name has the same effect.
     pub pages_on_refusal: bool,
-    /// How the refusal compares with the earlier answers, if the monitor has not worked.
+    /// How the refusal compares with the earlier answers.
     pub answer: Answer,
 }
 
-/// What a refusal is for a monitor that has never had a success.
+/// What a refusal is, compared with the earlier answers. Only [`Self::Other`] and
+/// [`Self::Usual`] apply to a monitor that has had a success.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
     /// It does not end a failure.
     Other,
     /// A monitor without a credential is challenged, and has seen no failure.
     FirstChallenge,
-    /// The usual refusal follows a failure. The monitor's settings still need attention.
+    /// The refusal from before a failure has returned, which ends that failure. The refusal still needs attention.
     Usual,
     /// A monitor without a credential is challenged after a failure, which is all that it can get.
     UsualChallenge,
@@ -183,8 +184,8 @@ impl Assessment {
                 Answer::UsualChallenge => (Impact::Healthy, Cause::UsualChallenge, true),
                 Answer::FirstChallenge => (Impact::NoUsers, Cause::Unaccepted, false),
                 Answer::Unsteady => (Impact::SomeRequests, Cause::Failures, true),
-                Answer::Usual => (Impact::Unseen, Cause::Unaccepted, true),
-                Answer::Other | Answer::Unreachable if access.has_worked => {
+                Answer::Usual | Answer::Other | Answer::Unreachable if access.has_worked => {
+                    self.is_answered = access.answer == Answer::Usual;
                     self.is_urgent |= access.pages_on_refusal;
                     if access.credential == Credential::RenewalLimited
                         && self.error == Some(Reason::AuthTokenRejected)
@@ -193,6 +194,7 @@ impl Assessment {
                     }
                     return self.with_login(&access.credential);
                 }
+                Answer::Usual => (Impact::Unseen, Cause::Unaccepted, true),
                 Answer::Other | Answer::Unreachable => (Impact::Unseen, Cause::Unaccepted, false),
             };
         }

@@ -2,7 +2,7 @@
 
 use model::verdict::Verdict;
 use verdict::Transition;
-use verdict::internal::RuleId;
+use verdict::internal::{RuleId, is_lasting_limit};
 
 use crate::access::{Access, Answer, Credential, is_refusal, is_serving};
 use crate::grade::is_challenge;
@@ -30,10 +30,15 @@ pub fn access(
 ) -> Access {
     let success = past.iter().position(shows_success);
     let has_worked = shows_success(current) || success.is_some() && !is_unproven;
-    let answer = if has_worked || !needs_history(current) {
+    let unserved = &past[..success.unwrap_or(past.len())];
+    let answer = if !needs_history(current) {
         Answer::Other
+    } else if !has_worked {
+        answer(current, unserved, &credential)
+    } else if is_return(unserved, false) {
+        Answer::Usual
     } else {
-        answer(current, &past[..success.unwrap_or(past.len())], &credential)
+        Answer::Other
     };
     Access {
         has_worked,
@@ -47,15 +52,49 @@ pub fn access(
     }
 }
 
+fn is_failure(it: &Transition) -> bool {
+    matches!(it.verdict, Verdict::Outage | Verdict::Partial)
+        || RuleId::UnsteadyChallenge.decided(&it.evidence)
+        || RuleId::BlockedAddress.decided(&it.evidence)
+}
+
+/// Returns whether the latest failure has ended with the refusal that preceded it, and no other refusal
+/// has followed. `unserved` has the transitions since the last success, newest first. A monitor that
+/// `is_new` may have begun during an outage, so its first refusal stands for the earlier one.
+fn is_return(unserved: &[Transition], is_new: bool) -> bool {
+    let is_same = |one: &Transition, other: &Transition| {
+        (one.verdict, &one.reason, &one.scope) == (other.verdict, &other.reason, &other.scope)
+    };
+    let mut usual = None;
+    let (mut is_down, mut has_returned) = (false, false);
+
+    for transition in unserved.iter().rev() {
+        if is_failure(transition) {
+            (is_down, has_returned) = (true, false);
+            continue;
+        } else if !is_refusal(transition.verdict) {
+            continue;
+        }
+
+        let is_usual = usual.map_or(is_new, |usual| is_same(usual, transition));
+        if !is_down {
+            has_returned &= is_usual;
+            usual = Some(transition);
+        } else if is_usual {
+            // A gateway in front of a dead server alternates between 429 and 502.
+            has_returned = transition.verdict != Verdict::RateLimited
+                || is_lasting_limit(&transition.evidence);
+            is_down = !has_returned;
+            usual = Some(transition);
+        }
+    }
+    has_returned
+}
+
 fn answer(current: &Transition, past: &[Transition], credential: &Credential) -> Answer {
     let is_challenge = |it: &Transition| {
         let reason = it.reason.as_deref().and_then(|it| it.parse().ok());
         *credential == Credential::Absent && reason.is_some_and(is_challenge)
-    };
-    let is_failure = |it: &Transition| {
-        matches!(it.verdict, Verdict::Outage | Verdict::Partial)
-            || RuleId::UnsteadyChallenge.decided(&it.evidence)
-            || RuleId::BlockedAddress.decided(&it.evidence)
     };
     let Some(failure) = past.iter().position(is_failure) else {
         return if is_challenge(current) {
@@ -65,13 +104,6 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
         };
     };
     let was_challenged = past[failure..].iter().any(is_challenge);
-    // A refusal that has only ever followed an outage may be a part of it, unless no other is known.
-    let is_same = |it: &Transition| it.reason == current.reason;
-    let first = past.iter().rfind(|it| is_refusal(it.verdict));
-    let is_usual = first.is_some_and(is_same)
-        || past[failure..]
-            .iter()
-            .any(|it| is_same(it) && it.previous == Verdict::AuthWalled);
     match (is_challenge(current), is_failure(current)) {
         // Its reason can be that of the failures too.
         (_, true) if RuleId::UnsteadyChallenge.decided(&current.evidence) && was_challenged => {
@@ -86,7 +118,7 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
         (true, true) => Answer::Unsteady,
         (true, false) => Answer::UsualChallenge,
         (false, true) if was_challenged => Answer::Unreachable,
-        (false, false) if is_usual && !was_challenged => Answer::Usual,
+        (false, false) if is_return(past, true) && !was_challenged => Answer::Usual,
         (false, _) => Answer::Other,
     }
 }

@@ -97,7 +97,11 @@ impl Engine {
         let is_critical = |it: &Condition| it.severity == IncidentSeverity::Critical;
         let has_login_ended =
             seen.condition().is_some() && Cause::LoginEnded.is_in(update.facts.as_ref());
-        let is_news = if has_login_ended && !self.reports_ended_login(&seen.subject.name) {
+        let is_recovering = member.is_some_and(|it| it.state == MemberState::Recovered);
+        let is_news = if is_recovering && seen.is_return(update.facts.as_ref()) {
+            // The refusal is pending until the recovery has settled.
+            false
+        } else if has_login_ended && !self.reports_ended_login(&seen.subject.name) {
             // The end of a login does not show that locked-out users are back.
             member.is_none_or(|member| !is_paging(member) || awaits_issuer(member))
         } else if seen.condition().is_some_and(is_critical) {

@@ -82,6 +82,7 @@ pub mod internal {
     pub use crate::stages::evidence::{MAX_ROLLOUT_DURATION, Timing};
     pub use crate::stages::rules::disproof::late_successes;
     pub use crate::stages::rules::episode::follows_edit;
+    pub use crate::stages::rules::lasting_limit::is_lasting_limit;
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;

@@ -86,7 +86,7 @@ pub struct Evidence {
     /// Faults outside the target that would explain the failures, such as `region:eu`. For rules 5c
     /// and 5d, and for latency, a description of what was measured follows. `monitor:edited` means that
     /// the failures ended with an edit of the monitor. `reached_by:AGENT` means that late results of that
-    /// agent have disproved the latest outage.
+    /// agent have disproved the latest outage. `limit:lasting` means that a rate limit after an outage has lasted without a failure.
     pub explanations: Vec<String>,
     /// How long a vote is valid, in milliseconds.
     pub ttl_ms: Ms,

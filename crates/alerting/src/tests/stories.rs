@@ -4,6 +4,7 @@ mod agent;
 mod catalogue;
 mod fleet;
 mod logins;
+mod refusals;
 mod regions;
 mod rollouts;
 mod world;

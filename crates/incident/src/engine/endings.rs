@@ -14,7 +14,12 @@ use crate::{Condition, Member, Ms, Observation, Signal, Subject};
 
 impl Engine {
     /// Returns whether a problem is so much smaller than the member's that the latter is over.
-    pub(super) fn ends_episode(&self, seen: &Observation, condition: &Condition) -> bool {
+    pub(super) fn ends_episode(
+        &self,
+        seen: &Observation,
+        condition: &Condition,
+        facts: Option<&MemberFacts>,
+    ) -> bool {
         let member = self
             .member(&seen.subject)
             .filter(|_| seen.subject.kind == IncidentKind::Availability);
@@ -26,8 +31,10 @@ impl Engine {
                     Impact::Slow | Impact::SomeClients | Impact::NoUsers
                 )
         });
+        let is_return = seen.is_return(facts);
         member.is_some_and(|(_, it)| {
             let is_proven = !condition.keeps_severity && is_served
+                || is_return
                 || it.until.is_some()
                     && !seen.lacks_evidence()
                     && it.awaits_flap(seen.at)
@@ -35,7 +42,7 @@ impl Engine {
             let is_lesser = condition.severity < it.severity
                 || condition.details.is_about_tools() && !it.details.is_about_tools()
                 || BY_EXPIRY.applies(self, seen, seen.at) && !it.details.is_certificate_check()
-                || condition.delay > 0
+                || (condition.delay > 0 || is_return)
                     && !condition.keeps_severity
                     && rank(seen.verdict) < rank(it.worst.0);
             it.is_active() && is_proven && is_lesser

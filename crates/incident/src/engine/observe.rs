@@ -111,7 +111,7 @@ impl Engine {
         let Some(condition) = observation.condition() else {
             return self.observe_absence(&observation, now);
         };
-        if self.ends_episode(&observation, condition) {
+        if self.ends_episode(&observation, condition, facts.as_ref()) {
             return self.end_episode(observation, facts, now);
         }
 

@@ -1,6 +1,8 @@
 //! Applies a failure to a member, and decides whether it is news.
 
 use api_types::incidents::{IncidentSeverity, MemberState};
+use assessment::internal::{Impact, is_refusal};
+use model::verdict::Verdict;
 
 use super::{Member, WHOLE, is_recent, scope};
 use crate::render::unix_ms;
@@ -42,7 +44,9 @@ impl Member {
         // A credential shares its subject with the certificate, but each needs its own alert.
         let is_other_expiry =
             member.details.is_certificate_expiry() != condition.details.is_certificate_expiry();
-        let onset = if active.is_none() || is_other_expiry || condition.severity > member.severity {
+        let is_worse = condition.severity > member.severity
+            || seen.verdict == Some(Verdict::Outage) && member.is_only_refused();
+        let onset = if active.is_none() || is_other_expiry || is_worse {
             member.begin(condition, seen.at);
             Onset::New
         } else if condition.severity < member.severity
@@ -78,6 +82,18 @@ impl Member {
         (member.verdict, member.observed_at) = (seen.verdict, seen.at);
         member.adopt_local_start();
         (member, onset)
+    }
+
+    /// Returns whether the member's worst problem is a refusal that users do not notice. It can be
+    /// critical, as with `page_on_refusal`, but its alert does not announce an outage.
+    fn is_only_refused(&self) -> bool {
+        let (verdict, details) = &self.worst;
+        let refusal = verdict.filter(|verdict| is_refusal(*verdict));
+        refusal
+            .zip(self.facts.worst.as_ref())
+            .is_some_and(|(verdict, facts)| {
+                details.assess(verdict).with_stored(Some(facts)).impact == Impact::Unseen
+            })
     }
 
     /// Starts a failure that is new or more severe.

@@ -95,6 +95,7 @@ impl Evaluator {
         self.confirmations.handle_result(index);
         let view = view!(self, mesh, now);
         self.memory.block.track(&view, index, seen, http_status);
+        self.memory.lasting_limit.track(&view, index, seen);
         if let (Some(rule), None) = (&mut self.memory.alternative_rule, seen.confirms) {
             rule.record(index, seen, now);
         }

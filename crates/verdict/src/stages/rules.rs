@@ -15,6 +15,7 @@ pub(crate) mod degraded;
 pub(crate) mod disproof;
 pub(crate) mod episode;
 pub(crate) mod flap;
+pub(crate) mod lasting_limit;
 mod maintenance;
 mod majority;
 pub(crate) mod outage;
@@ -90,6 +91,7 @@ pub(crate) struct Memory {
     pub(crate) outage: outage::Progress,
     pub(crate) unserved: backstop::Unserved,
     pub(crate) block: block::TotalBlock,
+    pub(crate) lasting_limit: lasting_limit::LastingLimit,
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,
     pub(crate) episode: episode::Episode,
@@ -125,6 +127,7 @@ impl Memory {
         self.repair = self.repair.after(change);
         self.episode.handle_transition(change);
         self.disproof.handle_transition(change);
+        self.lasting_limit.handle_transition(change);
     }
 
     /// Applies the stored transitions, newest first. The current verdict began at `since`.
@@ -135,6 +138,7 @@ impl Memory {
         self.block.restore(past);
         self.episode.restore(past);
         self.disproof.restore(past);
+        self.lasting_limit.restore(past);
     }
 }
 

@@ -63,6 +63,7 @@ impl Transitions {
             && !address::has_spread(view)
             && !has_reached_further(view, proposal, tally)
             && !memory.disproof.is_due(proposal.verdict)
+            && !memory.lasting_limit.is_due(view, proposal.verdict)
             && !self.has_new_error(view, proposal, tally);
         let is_outage = proposal.verdict == Verdict::Outage;
         let may_page = is_outage && self.paging.may_page(view, proposal, memory);
@@ -93,6 +94,7 @@ impl Transitions {
         explain(view, &mut change);
         memory.episode.annotate(&mut change);
         memory.disproof.annotate(&mut change);
+        memory.lasting_limit.annotate(view, &mut change);
         if let Some(split) = address::split(view, proposal) {
             split.record_in(&mut change.evidence);
         }

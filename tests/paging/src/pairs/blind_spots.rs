@@ -21,6 +21,8 @@ enum Told {
     Blame(u64),
     /// The page on time, and a start and an end that are off by at most this much.
     RoughTimes(u64),
+    /// The page on time, and no resolution while the distraction lasts.
+    OpenPage,
     /// An update of another monitor's alert, and a page this long after that monitor has recovered.
     PageAfterNeighbour(u64),
     Nothing,
@@ -134,6 +136,19 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         covers: is_hidden_by_refusal,
     },
     BlindSpot {
+        situation: "The server begins to reject the monitor's login during an outage.",
+        reason: "A new refusal shows no recovery.",
+        told: Told::OpenPage,
+        covers: |pair| {
+            use Obstacle::{EndedLogin, RejectedCredential};
+            let is_rejected = matches!(
+                pair.distraction,
+                Distraction::Obstacle(EndedLogin | RejectedCredential)
+            );
+            is_rejected && pair.order == Order::During
+        },
+    },
+    BlindSpot {
         situation: "A server that rate-limits every request stops accepting connections.",
         reason: "After a 429, agents pause for up to 5 minutes.",
         told: Told::LatePage(6),
@@ -209,6 +224,10 @@ pub(super) fn check(
             let expected = expected.ok_or("a healthy server has no times")?;
             return rules::compare(pair, account, expected, minutes * 60).map(|()| row);
         }
+        Told::OpenPage => {
+            let expected = expected.and_then(rules::page).ok_or("no page to compare")?;
+            return rules::check_page(pair, account, expected).map(|()| row);
+        }
         Told::PageAfterNeighbour(minutes) => {
             let deadline = FAULT_START + NEIGHBOUR_OVERLAP + minutes * 60 + rules::MAX_DELAY;
             if rules::page(account).is_none_or(|page| page.at > deadline) {
@@ -256,6 +275,7 @@ pub fn blind_spots_table() -> String {
             Told::PageAfterNeighbour(minutes) => {
                 format!("An update, and a page {minutes} minutes after that monitor recovers")
             }
+            Told::OpenPage => "The page on time, but no resolution until probes succeed".to_owned(),
             Told::Nothing => "**Nothing**".to_owned(),
         };
         let _ = writeln!(table, "| {} | {} | {told} |", spot.situation, spot.reason);

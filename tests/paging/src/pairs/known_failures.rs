@@ -13,10 +13,6 @@ pub(super) fn contains(pair: &Pair) -> bool {
     let is_timeout = matches!(fault, Fault::Hang | Fault::Broken(Breakage::SiteCutOff));
 
     match pair.distraction {
-        // The outage does not end when the server returns to the earlier refusal.
-        Distraction::Obstacle(Obstacle::EndedLogin | Obstacle::RejectedCredential) => {
-            !matches!(fault, Fault::ToolError | Fault::Lockout)
-        }
         // A limit on calls pauses the handshake too.
         Distraction::Obstacle(Obstacle::CallQuota) => fault != Fault::ToolError,
         // The failures within the span count as a partial outage.

@@ -79,7 +79,7 @@ pub(super) fn compare(
 }
 
 /// Rules 1 and 2: the page comes in time, and names the same error and no fact of another monitor.
-fn check_page(pair: &Pair, account: &Account, expected: &Message) -> Result<(), Breach> {
+pub(super) fn check_page(pair: &Pair, account: &Account, expected: &Message) -> Result<(), Breach> {
     let wait = if pair.distraction == Distraction::LongSpan {
         LONG_SPAN
     } else if pair.distraction == Distraction::Maintenance {

@@ -9,6 +9,7 @@ async fn no_outage_hides_behind_an_earlier_one() {
         Box::pin(untold_member_pages(Arc::clone(&mesh))),
         Box::pin(member_on_the_page_is_covered(Arc::clone(&mesh))),
         Box::pin(member_that_outlasts_the_page_pages(Arc::clone(&mesh))),
+        Box::pin(outage_ends_with_the_earlier_refusal(Arc::clone(&mesh))),
     ])
     .await;
 }
@@ -67,4 +68,37 @@ async fn member_that_outlasts_the_page_pages(mesh: Arc<Mesh>) {
         .rfind(|it| it.json["event_action"] == "trigger");
     let headline = page.unwrap().headline();
     assert!(headline.contains("forgotten is down"), "{headline}");
+}
+
+async fn outage_ends_with_the_earlier_refusal(mesh: Arc<Mesh>) {
+    let (target, pager) = mesh.team("refused", "refused.example").await;
+    let spec = json!({
+        "url": target.server.url(), "interval": "10s", "step_timeout": "4s", "total_timeout": "9s",
+        "labels": { "team": "refused" }, "headers": { "Authorization": "Bearer 52be90c7d13a84ef" },
+    });
+    mesh.call("PUT", "monitors/refused", spec).await;
+    // The key must have worked, or its rejection would be a mistake in the set-up.
+    let requests = || target.server.log().methods().values().sum::<u64>();
+    let before = requests();
+    assert!(within(PAGE_SECONDS, || requests() > before + 20).await);
+
+    let refuse = || target.server.script(|script| script.status = Some(401));
+    refuse();
+    mesh.until_verdict("refused", "auth_walled").await;
+    target.fail();
+    pager.until(PAGE_SECONDS, &[Triggered]).await;
+    mesh.act(&target, "ack").await;
+
+    refuse();
+    pager.until(RESOLVE_SECONDS, &[Resolved]).await;
+    let is_warning = |list: &Value| list["incidents"][0]["severity"] == "warning";
+    let route = "incidents?monitor=refused&state=open";
+    let list = mesh.rig.until(route, 60, is_warning).await;
+    assert_eq!(
+        list["incidents"][0]["title"],
+        "refused is denying access, so Parallax cannot see the server"
+    );
+
+    target.fail();
+    pager.until(PAGE_SECONDS, &[Resolved, Triggered]).await;
 }

@@ -6,7 +6,7 @@ use std::ops::{Range, RangeInclusive};
 use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
 use api_types::rollout::Rollout;
-use assessment::internal::{Credential, access, rollout_of};
+use assessment::internal::{Access, Credential, access, rollout_of};
 use incident::internal::Known;
 use incident::{MINUTE, MonitorInfo, Ms, Record};
 use model::MonitorOptions;
@@ -141,7 +141,10 @@ impl Facts<()> for Fleet {
     async fn diagnose(&self, name: &str, transition: &Transition, _: Known) -> Answer<Diagnosis> {
         Ok(Some(Diagnosis {
             monitor: self.info(name),
-            access: access(transition, &self.past, self.credential.clone(), false),
+            access: Access {
+                pages_on_refusal: self.options.page_on_refusal,
+                ..access(transition, &self.past, self.credential.clone(), false)
+            },
             cause: None,
             issuer: None,
             era: None,

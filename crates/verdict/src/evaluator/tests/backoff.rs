@@ -224,3 +224,34 @@ proptest! {
         prop_assert_eq!(world.verdicts(), [UP, limited, UP]);
     }
 }
+
+/// Returns when the rate limit after an outage that ends at 200 s is first reported as lasting.
+fn lasting_limit_at(wait: Ms, fails_again: fn(Ms) -> bool) -> Option<Ms> {
+    let mut world = World::new(2, move |_, now| match now / SECOND {
+        100..200 => Behavior::Refused,
+        second if second > 200 && fails_again(second) => Behavior::Unavailable,
+        _ => Behavior::Limited,
+    });
+    world.retry_after = Some(wait * SECOND);
+    world.run(1500 * SECOND);
+
+    let mut log = world.log.iter();
+    let lasting = log.find(|change| crate::internal::is_lasting_limit(&change.evidence));
+    lasting.map(|change| change.at / SECOND)
+}
+
+#[test]
+fn a_limit_after_an_outage_must_outlast_its_wait_by_a_minute() {
+    for (wait, due) in [(0, 260), (120, 380), (36_000, 560)] {
+        let found = lasting_limit_at(wait, |_| false);
+        assert!(
+            found.is_some_and(|at| (due..due + 20).contains(&at)),
+            "{wait}: {found:?}"
+        );
+    }
+}
+
+#[test]
+fn a_gateway_that_alternates_between_429_and_502_has_no_lasting_limit() {
+    assert_eq!(lasting_limit_at(60, |second| second % 60 < 10), None);
+}

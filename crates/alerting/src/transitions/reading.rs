@@ -1,0 +1,188 @@
+//! Turns one verdict transition into observations for the incident engine.
+
+use api_types::member_facts::MemberFacts;
+use assessment::internal::{Access, Answer, Assessment, Cause, Credential, LATE_DEPLOY, Part};
+use incident::internal::{Update, edit_sentence, member_facts, observations};
+use incident::{Observation, Signal};
+use model::verdict::Verdict;
+use verdict::Transition;
+use verdict::internal::is_path_finding;
+
+use super::evidence::change;
+use crate::detectors::network::path_warning;
+use crate::facts::{Diagnosis, Facts, suspected_edit};
+use crate::tracker::Tracker;
+
+/// What a transition shows.
+pub(super) struct Reading {
+    pub(super) verdict: Update,
+    pub(super) anomaly: Update,
+    pub(super) access: Access,
+}
+
+impl Tracker {
+    /// Returns `None` for a deleted monitor, which the periodic scan removes from its incidents.
+    pub(super) async fn read_transition<E>(
+        &self,
+        facts: &impl Facts<E>,
+        name: &str,
+        transition: &Transition,
+    ) -> Result<Option<Reading>, E> {
+        let mut known = self.engine.known_access(name);
+        if let Some(history) = self.histories.get(name) {
+            known.is_setup_mistake = history.is_unproven;
+        }
+        let Some(mut diagnosis) = facts.diagnose(name, transition, known).await? else {
+            return Ok(None);
+        };
+        let assessment = self.assess(facts, name, transition, &mut diagnosis).await?;
+        let access = diagnosis.access;
+
+        let mut change = change(facts, name, diagnosis.monitor, transition);
+        // Missing agents can return without a transition, so the incident's lasting text leaves them out.
+        if let Some(weakness) = assessment.weakness.as_ref().filter(|it| it.is_transient) {
+            change.evidence.why = change.evidence.why.replace(&weakness.suffix(), "");
+        }
+        if let Some(cause) = &diagnosis.cause {
+            change.evidence.why = with_cause(&change.evidence.why, cause, &assessment);
+        }
+
+        let issuer_error = renewal_error(&access.credential);
+        let mut member = member_facts(&change, &assessment, issuer_error);
+        add_cause(&mut member.remark, diagnosis.cause, &assessment);
+        if transition.verdict == Verdict::Outage
+            && let Some(advice) = facts.upgrade_advice(name)
+        {
+            member.remark = with_upgrade(&member.remark, &advice, &assessment);
+        }
+        let [mut availability, mesh] = observations(change, &assessment, issuer_error);
+        if let Credential::LoginEnded { url, .. } = &access.credential {
+            member.login_url.clone_from(url);
+        } else if assessment.token_grace.is_some() && self.engine.reports_ended_login(name) {
+            // The refused probes precede the new login, or the stored tokens are not loaded yet.
+            availability.signal = Signal::Unknown;
+        }
+        // The verdict only summarises findings, which have their own warnings.
+        if is_path_finding(&transition.evidence) && facts.lists_findings(name) {
+            match path_warning(&self.engine, name) {
+                None => availability.signal = Signal::Clear,
+                Some(old) if old.reason != transition.reason => {
+                    availability.signal = Signal::Unknown
+                }
+                Some(_) => {}
+            }
+        }
+
+        add_changes(
+            facts,
+            name,
+            transition,
+            &assessment,
+            &mut availability,
+            &mut member,
+        )
+        .await?;
+        if let Some((edit, condition)) = member.edit.as_ref().zip(availability.condition())
+            && self.engine.active_incident(&availability.subject).is_none()
+        {
+            let sentence = edit_sentence(edit, condition.since);
+            availability.text += &format!(". The monitor was {sentence}");
+        }
+
+        Ok(Some(Reading {
+            verdict: Update {
+                facts: Some(member),
+                // A rate limit shows only later that it has ended the outage.
+                ended_at: (access.answer == Answer::Usual).then_some(transition.since),
+                ..availability.into()
+            },
+            anomaly: mesh.into(),
+            access,
+        }))
+    }
+
+    /// Assesses a transition, and completes the diagnosis with what only the tracker knows.
+    async fn assess<E>(
+        &self,
+        facts: &impl Facts<E>,
+        name: &str,
+        transition: &Transition,
+        diagnosis: &mut Diagnosis,
+    ) -> Result<Assessment, E> {
+        let access = &mut diagnosis.access;
+        if self.histories.get(name).is_some_and(|it| it.awaits_success) {
+            access.answer = Answer::Other;
+        }
+        access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
+
+        let mut assessment = Assessment::of(transition).with_access(access);
+        assessment.issuer = diagnosis.issuer.take();
+        assessment.working_era = diagnosis.era;
+        if assessment.cause == Cause::MixedRollout {
+            assessment.rollout = facts.rollout(name).await;
+        }
+        Ok(assessment)
+    }
+}
+
+/// Adds the edit and the deploy that preceded a problem.
+async fn add_changes<E>(
+    facts: &impl Facts<E>,
+    name: &str,
+    transition: &Transition,
+    assessment: &Assessment,
+    seen: &mut Observation,
+    member: &mut MemberFacts,
+) -> Result<(), E> {
+    let Some(since) = seen.condition().map(|condition| condition.since) else {
+        return Ok(());
+    };
+
+    // A lockout can begin long after the transition, and its deploy can be reported late.
+    let until = match assessment.lockout() {
+        Some(_) => transition.at.max(since) + LATE_DEPLOY,
+        None => transition.at,
+    };
+    member.edit = suspected_edit(facts, name, since).await;
+    seen.deploy = facts.latest_deploy(name, until).await?;
+    Ok(())
+}
+
+/// Returns why no token can be obtained, if that is known.
+fn renewal_error(credential: &Credential) -> Option<&str> {
+    if let Credential::IssuerDown { detail, .. } = credential {
+        detail.as_deref()
+    } else if let Credential::LoginEnded { detail, .. } = credential {
+        Some(detail)
+    } else {
+        None
+    }
+}
+
+/// Adds what stand-ins mean for an outage. `advice` names the agents to upgrade.
+fn with_upgrade(remark: &str, advice: &str, assessment: &Assessment) -> String {
+    let consequence = if matches!(assessment.part, Part::Tool(_)) {
+        "This alert stays open, even if the tool works again,"
+    } else {
+        "Some settings are not checked"
+    };
+    let separator = if remark.is_empty() { "" } else { ". " };
+    format!("{remark}{separator}{consequence} until you {advice}")
+}
+
+/// Makes a cause the remark about failing probes, which omits the explanation.
+fn add_cause(remark: &mut String, cause: Option<String>, assessment: &Assessment) {
+    if assessment.cause == Cause::Failures && remark.is_empty() {
+        *remark = cause.unwrap_or_default();
+    }
+}
+
+/// Adds a cause to an explanation. A slow tool precedes the other figures, because messages truncate them.
+fn with_cause(why: &str, cause: &str, assessment: &Assessment) -> String {
+    match why.split_once(". ") {
+        Some((first, figures)) if assessment.cause == Cause::Latency => {
+            format!("{first}. {cause}. {figures}")
+        }
+        Some(_) | None => format!("{why}. {cause}"),
+    }
+}
