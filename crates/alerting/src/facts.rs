@@ -76,6 +76,10 @@ pub trait Facts<E> {
     }
     /// Returns a monitor's labels and contacts.
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, E>;
+    /// Returns how long a monitor's failure must last for an outage.
+    async fn span(&self, _name: &str) -> Result<Ms, E> {
+        Ok(0)
+    }
     /// Returns the latest deploy at or before `at`.
     async fn latest_deploy(&self, name: &str, at: Ms) -> Result<Option<IncidentDeploy>, E>;
     /// Returns the latest edit of a monitor within a period.

@@ -178,7 +178,8 @@ impl<'a> Phase<'a> {
     }
 }
 
-/// Adds the monitor, its deploy and its edit to a problem. Returns `false` if the monitor was just deleted.
+/// Adds the monitor, its deploy and its edit to a problem. Returns `false` if the monitor was just deleted,
+/// or if errors in results have not outlasted its span.
 async fn add_context<E>(
     facts: &impl Facts<E>,
     update: &mut Update,
@@ -197,6 +198,10 @@ async fn add_context<E>(
     else {
         return Ok(true);
     };
+
+    if concern == Concern::ErrorResults && facts.now() < condition.since + facts.span(name).await? {
+        return Ok(false);
+    }
 
     // Advice about single agents would contradict that about the coordinator.
     if concern == Concern::Gap && !is_coordinator_cut {

@@ -64,6 +64,8 @@ pub struct Assessment {
     pub weakness: Option<Weakness>,
     /// How long a warning waits, if another token may end or explain the refusal.
     pub token_grace: Option<Ms>,
+    /// How long one failure may last without any alert, if the verdict has not waited for that itself.
+    pub span: Ms,
     pub(crate) verdict: Verdict,
 }
 
@@ -290,6 +292,7 @@ impl Assessment {
             share: None,
             weakness: None,
             token_grace: None,
+            span: 0,
             verdict,
         }
     }
@@ -301,7 +304,7 @@ impl Assessment {
         if self.verdict == Verdict::RateLimited && self.lockout().is_none() {
             row.delay = MINUTE;
         } else if matches!(self.cause, Cause::Harm(_)) {
-            row.delay = HARM_DELAY;
+            row.delay = HARM_DELAY.max(self.span);
         } else if self.verdict == Verdict::Partial && self.cause == Cause::Addresses {
             row.delay = ADDRESS_DELAY;
         } else if let Some(grace) = self.token_grace

@@ -1,7 +1,9 @@
 //! Turns one verdict transition into observations for the incident engine.
 
 use api_types::member_facts::MemberFacts;
-use assessment::internal::{Access, Answer, Assessment, Cause, Credential, LATE_DEPLOY, Part};
+use assessment::internal::{
+    Access, Answer, Assessment, Cause, Credential, Harm, LATE_DEPLOY, Part,
+};
 use incident::internal::{Update, edit_sentence, member_facts, observations};
 use incident::{Observation, Signal};
 use model::verdict::Verdict;
@@ -120,6 +122,8 @@ impl Tracker {
         assessment.working_era = diagnosis.era;
         if assessment.cause == Cause::MixedRollout {
             assessment.rollout = facts.rollout(name).await;
+        } else if matches!(assessment.cause, Cause::Harm(harm) if harm != Harm::Unprotected) {
+            assessment.span = facts.span(name).await?;
         }
         Ok(assessment)
     }

@@ -13,7 +13,7 @@ use model::{Monitor, MonitorId, MonitorSpec, Reason};
 use super::Credentials;
 use super::entry::Entry;
 use super::login_state::{login_url, verdict_delay};
-use crate::base::clock::unix_ms;
+use crate::base::clock::{duration_ms, unix_ms};
 
 /// How long token requests or checks must keep failing before the authorization server counts as
 /// down. The fourth of either comes after about a minute, so a restart of that server passes.
@@ -128,10 +128,11 @@ impl AccessLog {
     }
 
     /// Returns since when the authorization server is down, if a request has shown that since
-    /// `verdict_since`. Earlier requests may have failed only because the target was down.
-    fn issuer_down_since(&self, id: &MonitorId, verdict_since: Ms) -> Option<Ms> {
+    /// `verdict_since`. Earlier requests may have failed only because the target was down. The failures
+    /// must also outlast the monitor's `span`.
+    fn issuer_down_since(&self, id: &MonitorId, verdict_since: Ms, span: Ms) -> Option<Ms> {
         let (first, latest) = *self.issuer_failures.get(id)?;
-        (latest >= verdict_since.max(first + MIN_ISSUER_OUTAGE)).then_some(first)
+        (latest >= verdict_since.max(first + MIN_ISSUER_OUTAGE.max(span))).then_some(first)
     }
 
     /// Returns the latest rejection since `since`, if it was of a token before the one from `got_at`.
@@ -231,7 +232,7 @@ impl Credentials {
         let state = self.lock();
         let log = &state.log;
         let down = log.issuer_failures.keys();
-        let down = down.filter(|id| log.issuer_down_since(id, 0).is_some());
+        let down = down.filter(|id| log.issuer_down_since(id, 0, 0).is_some());
         let rejected = log.rejections.iter();
         let rejected =
             rejected.filter(|(_, it)| it.previous.is_some() && it.latest + REFUSAL_MARGIN >= now);
@@ -278,7 +279,8 @@ impl Credentials {
         });
         if spec.authorization.is_some() && is_renewable && !is_refused {
             // Without an earlier token, the address of the authorization server may be wrong.
-            let down = state.log.issuer_down_since(id, since);
+            let span = duration_ms(spec.policy.least_span());
+            let down = state.log.issuer_down_since(id, since, span);
             let answered_at = got_at.max(state.log.issuer_responses.get(id).copied());
             // The refusals of the token that expired during the outage are still its effect.
             let rejected_at =
@@ -443,12 +445,13 @@ mod tests {
         let (mut log, id) = (AccessLog::default(), "docs".parse().unwrap());
         for at in [1000, 11_000, 31_000] {
             log.record_request(&id, Some(Reason::AuthServerDown), at);
-            assert_eq!(log.issuer_down_since(&id, 0), None);
+            assert_eq!(log.issuer_down_since(&id, 0, 0), None);
         }
         log.record_request(&id, Some(Reason::AuthServerDown), 71_000);
-        assert_eq!(log.issuer_down_since(&id, 0), Some(1000));
-        assert_eq!(log.issuer_down_since(&id, 80_000), None);
+        assert_eq!(log.issuer_down_since(&id, 0, 0), Some(1000));
+        assert_eq!(log.issuer_down_since(&id, 80_000, 0), None);
+        assert_eq!(log.issuer_down_since(&id, 0, 180_000), None);
         log.record_request(&id, None, 150_000);
-        assert_eq!(log.issuer_down_since(&id, 0), None);
+        assert_eq!(log.issuer_down_since(&id, 0, 0), None);
     }
 }

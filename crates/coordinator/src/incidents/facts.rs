@@ -17,6 +17,7 @@ use verdict::Transition;
 use verdict::internal::RuleId;
 
 use super::{Incidents, rows};
+use crate::base::clock::duration_ms;
 use crate::control::transitions;
 use crate::history::probes::{self, StoredProbe};
 
@@ -230,6 +231,11 @@ impl Facts<StoreError> for Lookup<'_> {
     async fn monitor_info(&self, name: &str) -> Result<Option<MonitorInfo>, StoreError> {
         tokio::task::coop::consume_budget().await;
         Ok(self.monitor(name).await?.map(describe))
+    }
+
+    async fn span(&self, name: &str) -> Result<Ms, StoreError> {
+        let monitor = self.monitor(name).await?;
+        Ok(monitor.map_or(0, |monitor| duration_ms(monitor.spec.policy.least_span())))
     }
 
     async fn latest_deploy(

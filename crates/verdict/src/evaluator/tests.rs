@@ -39,6 +39,7 @@ mod shares;
 mod singled_out;
 mod slow_targets;
 mod small_fleets;
+mod spans;
 mod user_policy;
 mod waves;
 

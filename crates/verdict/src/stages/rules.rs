@@ -45,12 +45,12 @@ type RuleFn = fn(&View, &Tally, &Memory) -> Option<Proposal>;
 enum Entry {
     Try(RuleFn),
     /// While the condition holds, no later rule is tried. Without a proposal, the verdict then stays.
-    Final(fn(&View, &Memory) -> bool, RuleFn),
+    Final(fn(&View, &Tally, &Memory) -> bool, RuleFn),
 }
 
 const RULES: &[Entry] = &[
-    Final(|view, _| view.in_maintenance, maintenance::find),
-    Final(|view, _| view.policy.rule.is_some(), alternative::find),
+    Final(|view, _, _| view.in_maintenance, maintenance::find),
+    Final(|view, _, _| view.policy.rule.is_some(), alternative::find),
     Try(unknown::mesh_anomaly),
     Try(block::find),
     Try(outage::find),
@@ -64,6 +64,7 @@ const RULES: &[Entry] = &[
     Try(rate_limit::limited),
     Try(rate_limit::still_limited),
     Try(flap::as_fault),
+    Final(partial::awaits_span, |_, _, _| None),
     Try(degraded::harmful_checks),
     Try(degraded::slow),
     Try(degraded::noticeable_checks),
@@ -71,7 +72,10 @@ const RULES: &[Entry] = &[
     Try(degraded::unnoticed_checks),
     Try(path::find),
     Try(degraded::contract),
-    Final(flap::is_flapping, flap::between_flaps),
+    Final(
+        |view, _, memory| flap::is_flapping(view, memory),
+        flap::between_flaps,
+    ),
     Try(recovery::up),
 ];
 
@@ -79,7 +83,7 @@ const RULES: &[Entry] = &[
 pub(crate) fn propose(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     let decision = RULES.iter().find_map(|entry| match entry {
         Try(rule) => rule(view, tally, memory).map(Some),
-        Final(applies, rule) => applies(view, memory).then(|| rule(view, tally, memory)),
+        Final(applies, rule) => applies(view, tally, memory).then(|| rule(view, tally, memory)),
     });
     let proposal = address::refine(view, decision.flatten()?, memory)?;
     recovery::require_recovery(view, proposal, tally, memory)

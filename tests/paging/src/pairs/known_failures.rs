@@ -15,8 +15,6 @@ pub(super) fn contains(pair: &Pair) -> bool {
     match pair.distraction {
         // A limit on calls pauses the handshake too.
         Distraction::Obstacle(Obstacle::CallQuota) => fault != Fault::ToolError,
-        // The failures within the span count as a partial outage.
-        Distraction::LongSpan => pair.agents > 1 && fault != Fault::Lockout,
         // The backlog does not fill the outage's time without data.
         Distraction::CoordinatorCutOff => {
             pair.order == Order::During && pair.agents == 1 && is_timeout

@@ -115,7 +115,10 @@ impl Confirmations {
             .find(|it| *it > 0);
         let is_conclusive = fails.unwrap_or(0) >= CONCLUSIVE_FAILURES && is_explained;
         if !is_conclusive {
+            // Further failures prove nothing until a long span is nearly over.
+            let idle = SLOW_RETRY_DELAY..view.span().saturating_sub(SLOW_RETRY_DELAY);
             let gap = match age {
+                _ if idle.contains(&age) => SLOW_RETRY_DELAY,
                 0..FAST_RETRY_PERIOD => RETRY_DELAY,
                 FAST_RETRY_PERIOD..=CONFIRMATION_PERIOD => SLOW_RETRY_DELAY,
                 _ => long_interval_retry_delay(view),

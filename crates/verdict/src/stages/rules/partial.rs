@@ -3,9 +3,11 @@
 use model::verdict::Verdict;
 
 use super::flap::is_flapping;
+use super::outage::span;
 use super::share::{fails_at_random, may_be_chance, share_since};
 use super::{Memory, Proposal};
 use crate::labels::{Cause, RuleId, Scope};
+use crate::stages::evidence::Ballot;
 use crate::stages::view::{LevelTally, Tally, View, common_error};
 use crate::witness::{Set, told};
 
@@ -17,8 +19,24 @@ pub(super) fn random_failures(view: &View, tally: &Tally, memory: &Memory) -> Op
 
 /// A persistent fault takes precedence over flapping once it outlasts the flaps.
 pub(super) fn lasting_failures(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
-    let found = (0..tally.levels.len()).find_map(|level| persistent(view, tally, level));
+    let mut levels = (0..tally.levels.len()).filter(|level| !is_young(view, &tally.levels[*level]));
+    let found = levels.find_map(|level| persistent(view, tally, level));
     found.filter(|it| !is_flapping(view, memory) || memory.flaps.is_outlasted_by(view, it))
+}
+
+/// Returns whether a failure may still become an outage. It is then neither a lesser fault nor a recovery
+/// from one, so the verdict stays. An outage that has ended does not wait for the agents that still fail.
+pub(super) fn awaits_span(view: &View, tally: &Tally, _: &Memory) -> bool {
+    let is_unattested =
+        tally.levels[0].ok_steady == 0 && view.ballots.iter().any(Ballot::is_waiting);
+    let is_open = is_unattested || tally.levels.iter().any(|level| is_young(view, level));
+    is_open && !view.current.is_global()
+}
+
+/// Returns whether no agent has been spared by the failures on a level, and they have not lasted for the span.
+fn is_young(view: &View, level: &LevelTally) -> bool {
+    let failing = level.fail | level.denied;
+    failing != 0 && level.ok_steady == 0 && span(view, failing, level) < view.span()
 }
 
 /// Rule 3: a quorum, and at least 40% of the voting agents, alternate between success and
@@ -57,7 +75,7 @@ fn persistent(view: &View, tally: &Tally, level_index: usize) -> Option<Proposal
     if faults == 0 || !is_known && persistent & !level.ok == 0 {
         return None;
     }
-    // A restart of the server or its issuer that is too short for an outage is not a lesser fault either.
+    // A deploy, or a restart of the issuer, can reach the regions one after the other.
     let is_tolerated = view.is_deploying || view.span() > view.policy.span;
     if is_tolerated && view.current.is_faultless() && level.span < view.span() {
         return None;

@@ -13,7 +13,7 @@ use crate::stages::view::{Tally, View};
 /// failure may be the agent's own.
 const MIN_FAILING_WITNESSES: u32 = 2;
 
-pub(super) fn lacks_witnesses(view: &View, _: &Memory) -> bool {
+pub(super) fn lacks_witnesses(view: &View, _: &Tally, _: &Memory) -> bool {
     view.witnesses.too_few_since().is_some() && !view.witnesses.is_single()
 }
 
