@@ -54,7 +54,7 @@ trait Detector {
 pub(crate) struct Detectors {
     network: network::NetworkDetector,
     widgets: widgets::WidgetDetector,
-    results: results::ResultDetector,
+    pub(crate) results: results::ResultDetector,
     contract: contract::ContractDetector,
     expiry: expiry::ExpiryDetector,
 }
@@ -124,6 +124,15 @@ impl Detection {
             },
             is_news: true,
         })
+    }
+
+    /// Closes or withholds a subject's warning, because the incident `id` reports its fault.
+    fn replaced(engine: &Engine, subject: Subject, id: u64, now: Ms) -> Self {
+        let is_open = engine.active_incident(&subject).is_some();
+        let mut detection = Self::new(engine, subject, Signal::Clear, now);
+        detection.is_news |= is_open;
+        detection.update.replaced_by = Some(id);
+        detection
     }
 
     /// Sets when the problem ended, if that is known.

@@ -43,6 +43,9 @@ pub struct MemberFacts {
     /// The approval of the changed tools that closed this warning. `ended_by_edit` is then true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approved: Option<MonitorEdit>,
+    /// The incident that has reported the member's problem since the member moved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<u64>,
     /// When the certificate or credential of an `expiry` incident expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,

@@ -16,6 +16,7 @@ pub(crate) mod observe;
 mod past;
 mod pending;
 mod queries;
+mod replacements;
 pub(crate) mod responses;
 mod rewind;
 pub(crate) mod storms;

@@ -55,7 +55,7 @@ pub struct Member {
     /// How often the failure has returned after `RESPONSE_TIMEOUT` while the alert stayed open.
     #[serde(default)]
     relapses: u8,
-    /// Whether the subject has recovered and has a later row in another incident.
+    /// Whether the subject has recovered, and its later observations belong to another row.
     #[serde(default)]
     pub(crate) is_superseded: bool,
     /// The keys of the latest changes to the tools, ending with the present one.

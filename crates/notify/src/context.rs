@@ -98,7 +98,7 @@ impl Context {
             .filter_map(|name| self.facts.get_key_value(name));
         let edited = own.clone().filter(|(_, facts)| facts.edit.is_some());
         let edited = edited.max_by_key(|(_, facts)| facts.edit.as_ref().map(|edit| edit.at));
-        let closed = own.filter(|(_, facts)| facts.ended_by_edit);
+        let closed = own.filter(|(_, facts)| facts.ended_by_edit || facts.replaced_by.is_some());
         closed
             .chain(edited)
             .chain(lead)

@@ -53,6 +53,18 @@ pub(crate) fn approval<'a>(
     context.facts.get(&member.monitor)?.approved.as_ref()
 }
 
+/// Returns the incident that replaces a resolved one, if all its members have moved there.
+pub(crate) fn replacement(incident: &Incident, context: &Context) -> Option<u64> {
+    let mut replacements = incident.members.iter().map(|member| {
+        let facts = context.facts.get(&member.monitor)?;
+        facts
+            .replaced_by
+            .filter(|_| member.state == MemberState::Moved)
+    });
+    let first = replacements.next()??;
+    replacements.all(|id| id == Some(first)).then_some(first)
+}
+
 /// Returns whether a member's problem continues.
 pub(crate) fn is_ongoing(member: &IncidentMember) -> bool {
     member.state == MemberState::Failing || member.state == MemberState::Muted

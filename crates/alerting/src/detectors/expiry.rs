@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use api_types::member_facts::MemberFacts;
 use assessment::internal::{Closure, Concern};
 use incident::internal::{Engine, Topic};
-use incident::{Condition, Group, Ms, Signal, Subject};
+use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use jiff::Timestamp;
 use model::verdict::Verdict;
-use model::{CheckId, MonitorSpec, Severity};
+use model::{CheckId, MonitorSpec, Reason, Severity};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
@@ -24,6 +24,8 @@ const DEFAULT_THRESHOLD: i64 = 14 * DAY;
 const RENEWAL_GRACE: i64 = 9 * 60;
 /// How long before its expiry a credential opens an incident, in seconds.
 const CREDENTIAL_NOTICE: i64 = 3 * DAY;
+/// How long a certificate that has already expired waits for the page about it. It covers the longest span.
+const PAGE_WAIT: Ms = 6 * MINUTE;
 
 /// A monitor's settings for the check `net.cert_expiry`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,6 +161,17 @@ impl Expiries {
         Some(facts)
     }
 
+    /// Returns the incident that pages for the expired certificate, unless the warning is about a credential.
+    fn page(engine: &Engine, subject: &Subject, signal: &Signal) -> Option<u64> {
+        let reason = if let Signal::Failing(condition) = signal {
+            condition.details.reason.as_deref()
+        } else {
+            engine.reason(subject)
+        };
+        let page = engine.replacement(subject, &[Reason::TlsCertExpired]);
+        page.filter(|_| reason == Some("certificate_expiry"))
+    }
+
     /// Returns whether the subject's warning is about the certificate that the server still has.
     fn is_unrenewed(&self, engine: &Engine, subject: &Subject) -> bool {
         let expires_at = self
@@ -188,6 +201,9 @@ impl Detector for ExpiryDetector {
             // Most monitors with a dated credential have no problem, and need no further work.
             if !matches!(signal, Signal::Failing(_)) && !engine.has_subject(&subject) {
                 return None;
+            }
+            if let Some(id) = Expiries::page(engine, &subject, &signal) {
+                return Some(Detection::replaced(engine, subject, id, now));
             }
             // Without a renewal, the monitor's threshold must have changed.
             if signal == Signal::Clear && expiries.is_unrenewed(engine, &subject) {
@@ -224,8 +240,10 @@ fn expiry(
     let summary = due.iter().map(sentence).collect::<Vec<_>>().join(". ");
     let (at, noun) = *due.first()?;
     let headline = format!("has a {noun} that {} on {}", verb(at), at.strftime("%F"));
+    let fails_probes = certificate == Some(at.as_second()) && at <= wall;
     Some(Condition {
         group: Group::Key(group_key(noun, at)),
+        delay: if fails_probes { PAGE_WAIT } else { 0 },
         ..warning(&format!("{noun}_expiry"), headline, summary, now)
     })
 }

@@ -6,6 +6,7 @@ mod fleet;
 mod logins;
 mod refusals;
 mod regions;
+mod replacements;
 mod rollouts;
 mod world;
 

@@ -125,6 +125,13 @@ impl Tracker {
         } else if matches!(assessment.cause, Cause::Harm(harm) if harm != Harm::Unprotected) {
             assessment.span = facts.span(name).await?;
         }
+
+        let results = &self.detectors.results;
+        if let Some(error) = assessment.error
+            && let Some(since) = results.replaced_since(&self.engine, name, error)
+        {
+            assessment.since = assessment.since.min(since);
+        }
         Ok(assessment)
     }
 }

@@ -185,11 +185,7 @@ impl Engine {
         record: impl FnOnce(&mut MemberFacts),
     ) {
         let id = self.update_member(subject, |member| {
-            let facts = member.facts.worst.get_or_insert_with(|| {
-                let mut facts = MemberFacts::default();
-                facts.remark.clone_from(&member.worst.1.summary);
-                facts
-            });
+            let facts = member.worst_facts();
             facts.ended_by_edit = true;
             record(facts);
             member.worst.1.summary += EDIT_NOTE;

@@ -24,6 +24,8 @@ pub struct Update {
     pub ended_at: Option<Ms>,
     /// Whether the problem continues under another subject, so that this one leaves its incident.
     pub has_moved: bool,
+    /// The incident that reports the same fault, so that this subject needs no alert.
+    pub replaced_by: Option<u64>,
 }
 
 impl From<Observation> for Update {
@@ -34,6 +36,7 @@ impl From<Observation> for Update {
             closure: None,
             ended_at: None,
             has_moved: false,
+            replaced_by: None,
         }
     }
 }
@@ -57,6 +60,8 @@ impl Engine {
     pub fn handle(&mut self, update: Update, now: Ms) {
         if update.has_moved {
             return self.leave(&update.observation, MemberState::Moved, now);
+        } else if let Some(id) = update.replaced_by {
+            return self.replace(&update.observation.subject, id, now);
         }
 
         let subject = update.observation.subject.clone();
@@ -216,6 +221,7 @@ impl Engine {
                     text: format!("Moved to incident {id}, which {reason}"),
                     ..observation.clone()
                 };
+                self.update_member(subject, |old| old.record_replacement(id));
                 self.leave(&moved, MemberState::Moved, now);
                 onset = Onset::New;
             }
@@ -258,13 +264,24 @@ impl Engine {
             return;
         };
         let mut member = member.clone();
-        member.leave(state, observation.at);
+        // A pause or a deletion does not undo a recovery. It only ends the wait for a relapse.
+        let has_recovered = member.state == MemberState::Recovered && state != MemberState::Moved;
+        if has_recovered {
+            member.leave(MemberState::Recovered, observation.at);
+            member.is_superseded = true;
+        } else {
+            member.leave(state, observation.at);
+        }
         self.memberships.remove(subject);
         if self.header(id).is_some_and(|h| h.resolved_at.is_none()) {
             self.log(id, entry(TimelineEvent::Left, observation, &member));
         }
         self.put_member(id, &subject.name, member);
-        let text = format!("No affected monitor is left: the last one was {state}");
+        let text = if has_recovered {
+            format!("The problem had ended before the monitor was {state}")
+        } else {
+            format!("No affected monitor is left: the last one was {state}")
+        };
         self.evaluate(id, &text, now);
     }
 

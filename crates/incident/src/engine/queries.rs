@@ -45,6 +45,13 @@ impl Engine {
             .map(|(id, _)| id)
     }
 
+    /// Returns the start of the problem for which a subject keeps its incident open.
+    #[must_use]
+    pub fn active_since(&self, subject: &Subject) -> Option<Ms> {
+        let (_, member) = self.member(subject)?;
+        member.is_active().then_some(member.since)
+    }
+
     /// Returns the reason for which a subject is in an incident.
     #[must_use]
     pub fn reason(&self, subject: &Subject) -> Option<&str> {

@@ -109,3 +109,21 @@ fn stored_facts_outlast_a_restart_and_any_wording() {
             .is_empty()
     );
 }
+
+#[test]
+fn a_pause_closes_without_a_recovery_only_while_the_problem_continues() {
+    for (script, is_closed) in [
+        ("a outage!; 99; a unknown paused", true),
+        ("a outage!; 99; a up; 10; a unknown paused", false),
+        ("a outage!; 99; a up; 100; a unknown paused", false),
+        (
+            "a@h outage!; b@h outage!; a@h up; 10; a@h unknown paused; b@h up; 60",
+            false,
+        ),
+    ] {
+        let incident = World::run(&format!("{script}; = resolved")).incident(1);
+        assert_eq!(is_closed_without_recovery(&incident), is_closed, "{script}");
+    }
+
+    World::run("a outage!; a up; 10; a unknown paused; a outage!; = resolved critical");
+}

@@ -10,7 +10,7 @@ use api_types::internal::is_ended_by_edit;
 
 use super::{Message, Tone, clock, elapsed};
 use crate::context::Context;
-use crate::ending::{Ending, approval, ignoring_edit, over_since};
+use crate::ending::{Ending, approval, ignoring_edit, over_since, replacement};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -119,6 +119,10 @@ pub(super) fn recovering_since(change: Change, incident: &Incident) -> Option<Ti
 
 /// Returns the reason for an ending. Among several members, it names those that it applies to.
 fn explain(ending: Ending, incident: &Incident, context: &Context) -> String {
+    if let Some(id) = replacement(incident, context) {
+        return format!("replaced by incident {id}");
+    }
+
     let states = [
         (Ending::Paused, MemberState::Paused),
         (Ending::Deleted, MemberState::Deleted),

@@ -14,7 +14,7 @@ use super::problem::Problem;
 use super::{MAX_NAMES, Message, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
-use crate::ending::{Ending, closure_of};
+use crate::ending::{Ending, closure_of, replacement};
 use crate::notification::Change;
 use crate::text::list;
 
@@ -39,7 +39,7 @@ pub(super) fn message(
     if is_current && !incident.drill {
         problem.describe(&mut message);
         message.fact("Failed request", &*problem.request());
-    } else if !incident.drill {
+    } else if !incident.drill && replacement(incident, context).is_none() {
         problem.recall(&mut message);
         message.fact("Request ID", problem.request_id());
         message.fact("Remaining", remaining(incident).as_deref());

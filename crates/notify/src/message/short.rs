@@ -11,6 +11,7 @@ use super::problem::{Problem, QUOTE};
 use super::{MAX_NAMES, Message, clock, elapsed, place};
 use crate::context::Context;
 use crate::display_names::display_title;
+use crate::ending::replacement;
 use crate::notification::Change;
 use crate::text::list;
 
@@ -46,7 +47,10 @@ pub(super) fn message(
     describe_state(&mut message, change, incident, context, now);
 
     // The reader of an acknowledgement already has the alert, but the error may have changed.
-    let is_explained = !incident.drill && change != Change::Acknowledged;
+    // An incident that replaces this one explains the problem itself.
+    let is_explained = !incident.drill
+        && change != Change::Acknowledged
+        && replacement(incident, context).is_none();
     if is_explained && is_current {
         problem.describe_briefly(&mut message);
         place::describe_briefly(&mut message, lead, lead_context, now);

@@ -59,7 +59,10 @@ impl MonitorView<'_> {
                         Step::Discover | Step::Stream | Step::Initialize
                     )
                 {
-                    let kind = (failed.reason, failed.http_status, error.words.clone());
+                    // Without a response, the words are the agent's own, with its times and addresses.
+                    let is_response = failed.reason.class() != model::Class::Network;
+                    let words = is_response.then(|| error.words.clone());
+                    let kind = (failed.reason, failed.http_status, words);
                     error = opening_errors.entry(kind).or_insert(error).clone();
                 }
                 let key = (probe.outcome.tone(), error);

@@ -1,0 +1,57 @@
+//! Closes a warning whose fault has become the problem of the monitor's verdict.
+
+use api_types::incidents::{IncidentSeverity, MemberState};
+use api_types::member_facts::MemberFacts;
+use assessment::internal::Concern;
+use model::Reason;
+
+use super::Engine;
+use crate::topic::Topic;
+use crate::{Member, Ms, Observation, Signal, Subject};
+
+impl Engine {
+    /// Returns the incident that reports the fault behind a warning. `errors` are those that this fault
+    /// gives a probe. No channel may lose by the replacement.
+    #[must_use]
+    pub fn replacement(&self, warning: &Subject, errors: &[Reason]) -> Option<u64> {
+        let verdict = Topic::Monitor(warning.monitor()?, Concern::Verdict).subject();
+        let (id, member) = self.member(&verdict).filter(|(_, it)| it.is_active())?;
+
+        let error = member.details.reason.as_deref()?.parse().ok()?;
+        let channels = |subject| self.teams.of(subject, member.monitor.as_ref());
+        let reaches_all = warning.kind == verdict.kind
+            || member.severity == IncidentSeverity::Critical
+                && channels(warning).is_subset(&channels(&verdict));
+        (errors.contains(&error) && reaches_all).then_some(id)
+    }
+
+    /// Closes a warning at once, without a recovery, because the incident `by` replaces it.
+    pub(super) fn replace(&mut self, warning: &Subject, by: u64, now: Ms) {
+        self.cancel_pending(warning);
+        if self.active_incident(warning).is_none() {
+            return;
+        }
+
+        self.update_member(warning, |member| member.record_replacement(by));
+        let replaced = Observation {
+            text: format!("Replaced by incident {by}"),
+            ..Observation::new(warning.clone(), Signal::Unknown, now)
+        };
+        self.leave(&replaced, MemberState::Moved, now);
+    }
+}
+
+impl Member {
+    pub(super) fn record_replacement(&mut self, by: u64) {
+        self.worst_facts().replaced_by = Some(by);
+    }
+
+    /// Returns the facts that describe the member once it has ended. A detector may have given none.
+    pub(super) fn worst_facts(&mut self) -> &mut MemberFacts {
+        self.facts.worst.get_or_insert_with(|| {
+            let mut facts = MemberFacts::default();
+            facts.remark.clone_from(&self.worst.1.summary);
+            facts
+        })
+    }
+}
