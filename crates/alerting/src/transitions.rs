@@ -145,7 +145,9 @@ impl Tracker {
             it.since
         };
         history.set_challenged(is_challenged, if is_challenged { at } else { until });
-        if matches!(access.answer, Answer::Usual | Answer::Unsteady) {
+        if access.answer == Answer::Usual {
+            history.add_return(transition.since);
+        } else if access.answer == Answer::Unsteady {
             history.add_return(at);
         }
         if access.has_worked || needs_history(transition) {

@@ -302,7 +302,7 @@ impl Assessment {
     pub fn response(&self) -> Response {
         let mut row = self.impact.response();
         if self.verdict == Verdict::RateLimited && self.lockout().is_none() {
-            row.delay = MINUTE;
+            row.delay = MINUTE.max(self.span);
         } else if matches!(self.cause, Cause::Harm(_)) {
             row.delay = HARM_DELAY.max(self.span);
         } else if self.verdict == Verdict::Partial && self.cause == Cause::Addresses {

@@ -126,6 +126,11 @@ impl Member {
                 .is_some_and(|(at, _)| at + SETTLE_DELAY <= now)
     }
 
+    /// Returns whether the problem has ended. The gap between two flaps is not yet a recovery.
+    pub(crate) fn has_recovered(&self, now: Ms) -> bool {
+        self.state == MemberState::Recovered && (!self.is_flapping || self.awaits_flap(now))
+    }
+
     /// Returns whether the problem continues, or its end was seen less than `lag` ago.
     pub(crate) fn is_recent(&self, lag: Ms, now: Ms) -> bool {
         self.until

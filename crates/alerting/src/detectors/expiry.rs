@@ -168,7 +168,7 @@ impl Expiries {
         } else {
             engine.reason(subject)
         };
-        let page = engine.replacement(subject, &[Reason::TlsCertExpired]);
+        let page = engine.replacement(subject, |page| page.error == Some(Reason::TlsCertExpired));
         page.filter(|_| reason == Some("certificate_expiry"))
     }
 

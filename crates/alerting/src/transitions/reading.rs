@@ -122,14 +122,14 @@ impl Tracker {
         assessment.working_era = diagnosis.era;
         if assessment.cause == Cause::MixedRollout {
             assessment.rollout = facts.rollout(name).await;
-        } else if matches!(assessment.cause, Cause::Harm(harm) if harm != Harm::Unprotected) {
+        } else if matches!(assessment.cause, Cause::Harm(harm) if harm != Harm::Unprotected)
+            || transition.verdict == Verdict::RateLimited
+        {
             assessment.span = facts.span(name).await?;
         }
 
         let results = &self.detectors.results;
-        if let Some(error) = assessment.error
-            && let Some(since) = results.replaced_since(&self.engine, name, error)
-        {
+        if let Some(since) = results.replaced_since(&self.engine, name, &assessment) {
             assessment.since = assessment.since.min(since);
         }
         Ok(assessment)

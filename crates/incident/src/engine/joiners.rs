@@ -44,7 +44,11 @@ impl Engine {
             alert: header.raised_at,
             revision: header.revision,
         });
-        self.update_member(subject, |member| member.joiner = joiner);
+        self.update_member(subject, |member| {
+            // A warning about an agent or the mesh is the same whichever members show it.
+            let is_named = member.monitor.is_some() && !member.details.is_about_uplink();
+            member.joiner = joiner.filter(|_| is_named);
+        });
     }
 
     /// Lets a response to the whole incident cover the joiners that its author has been told of.

@@ -265,7 +265,7 @@ impl Engine {
         };
         let mut member = member.clone();
         // A pause or a deletion does not undo a recovery. It only ends the wait for a relapse.
-        let has_recovered = member.state == MemberState::Recovered && state != MemberState::Moved;
+        let has_recovered = member.has_recovered(observation.at) && state != MemberState::Moved;
         if has_recovered {
             member.leave(MemberState::Recovered, observation.at);
             member.is_superseded = true;

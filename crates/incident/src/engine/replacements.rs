@@ -2,27 +2,29 @@
 
 use api_types::incidents::{IncidentSeverity, MemberState};
 use api_types::member_facts::MemberFacts;
-use assessment::internal::Concern;
-use model::Reason;
+use assessment::internal::{Assessment, Concern};
 
 use super::Engine;
 use crate::topic::Topic;
 use crate::{Member, Ms, Observation, Signal, Subject};
 
 impl Engine {
-    /// Returns the incident that reports the fault behind a warning. `errors` are those that this fault
-    /// gives a probe. No channel may lose by the replacement.
-    #[must_use]
-    pub fn replacement(&self, warning: &Subject, errors: &[Reason]) -> Option<u64> {
+    /// Returns the incident that reports the fault behind a warning, which `is_same_fault` recognises.
+    /// No channel may lose by the replacement.
+    pub fn replacement(
+        &self,
+        warning: &Subject,
+        is_same_fault: impl Fn(&Assessment) -> bool,
+    ) -> Option<u64> {
         let verdict = Topic::Monitor(warning.monitor()?, Concern::Verdict).subject();
         let (id, member) = self.member(&verdict).filter(|(_, it)| it.is_active())?;
 
-        let error = member.details.reason.as_deref()?.parse().ok()?;
+        let problem = member.details.assess(member.worst.0?);
         let channels = |subject| self.teams.of(subject, member.monitor.as_ref());
         let reaches_all = warning.kind == verdict.kind
             || member.severity == IncidentSeverity::Critical
                 && channels(warning).is_subset(&channels(&verdict));
-        (errors.contains(&error) && reaches_all).then_some(id)
+        (is_same_fault(&problem) && reaches_all).then_some(id)
     }
 
     /// Closes a warning at once, without a recovery, because the incident `by` replaces it.

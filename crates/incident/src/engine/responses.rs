@@ -70,14 +70,20 @@ impl<'a> Author<'a> {
         }
     }
 
-    /// Returns copies of the rows that the author may act on, and has been told of.
+    /// Returns copies of the rows that the author may act on, and has been told of. An author who has
+    /// been told of no active one can only mean the others.
     fn members(self, record: &Record) -> Vec<(String, Member)> {
         let own = record
             .members
             .iter()
-            .filter(|(name, _)| self.covers(member_name(name)))
-            .filter(|(_, member)| member.is_known_to(self, &record.header));
-        own.map(|(name, member)| (name.clone(), member.clone()))
+            .filter(|(name, _)| self.covers(member_name(name)));
+        let is_known = |member: &Member| member.is_known_to(self, &record.header);
+        let knows_any = own
+            .clone()
+            .any(|(_, member)| member.is_active() && is_known(member));
+
+        own.filter(|(_, member)| !knows_any || is_known(member))
+            .map(|(name, member)| (name.clone(), member.clone()))
             .collect()
     }
 }

@@ -82,11 +82,6 @@ impl Engine {
         let teams = teams_of(&[MemberState::Failing, MemberState::Muted]);
         let recovered = teams_of(&[MemberState::Recovered]);
         let is_open = record.header.resolved_at.is_none();
-        // New routes must not page a channel again that already has the alert.
-        if teams.iter().any(|(team, _)| *team != own) {
-            self.update_members(id, |member| member.joiner = None);
-            self.plan_joiner_alert(id, now);
-        }
         if let Some((first, _)) = teams.first().or(recovered.first().filter(|_| is_open))
             && teams.iter().chain(&recovered).all(|(team, _)| *team != own)
             && recovered.iter().all(|(team, _)| team == first)
@@ -119,6 +114,10 @@ impl Engine {
             }
             known.team.clone_from(&header.team);
         });
+        // A channel that reports the moved members in its old alert must not be paged for the others.
+        self.update_members(id, |member| member.joiner = None);
+        self.plan_joiner_alert(id, now);
+
         // The readers of a new channel have not responded. The others already have their alert,
         // unless a snooze has closed it.
         let text = "The incident is now routed to other channels";

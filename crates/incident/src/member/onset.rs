@@ -45,7 +45,7 @@ impl Member {
         let is_other_expiry =
             member.details.is_certificate_expiry() != condition.details.is_certificate_expiry();
         let is_worse = condition.severity > member.severity
-            || seen.verdict == Some(Verdict::Outage) && member.is_only_refused();
+            || seen.verdict == Some(Verdict::Outage) && member.has_only_been_refused(seen.at);
         let onset = if active.is_none() || is_other_expiry || is_worse {
             member.begin(condition, seen.at);
             Onset::New
@@ -84,16 +84,19 @@ impl Member {
         (member, onset)
     }
 
-    /// Returns whether the member's worst problem is a refusal that users do not notice. It can be
-    /// critical, as with `page_on_refusal`, but its alert does not announce an outage.
-    fn is_only_refused(&self) -> bool {
-        let (verdict, details) = &self.worst;
-        let refusal = verdict.filter(|verdict| is_refusal(*verdict));
-        refusal
-            .zip(self.facts.worst.as_ref())
+    /// Returns whether the member's alert stands for a refusal that users do not notice, and so cannot
+    /// announce an outage. It is critical with `page_on_refusal`, or if it has followed an earlier outage.
+    fn has_only_been_refused(&self, now: Ms) -> bool {
+        let refusal = self.verdict.filter(|verdict| is_refusal(*verdict));
+        let is_unseen = refusal
+            .zip(self.facts.present.as_ref())
             .is_some_and(|(verdict, facts)| {
-                details.assess(verdict).with_stored(Some(facts)).impact == Impact::Unseen
-            })
+                self.details.assess(verdict).with_stored(Some(facts)).impact == Impact::Unseen
+            });
+
+        // A gateway in front of a dead server alternates between refusals and errors.
+        let is_apart = self.worst.0 != Some(Verdict::Outage) || self.observed_at + FLAP_HOLD <= now;
+        self.state == MemberState::Failing && is_unseen && is_apart
     }
 
     /// Starts a failure that is new or more severe.

@@ -115,6 +115,14 @@ fn a_pause_closes_without_a_recovery_only_while_the_problem_continues() {
     for (script, is_closed) in [
         ("a outage!; 99; a unknown paused", true),
         ("a outage!; 99; a up; 10; a unknown paused", false),
+        (
+            "a outage!; a up; 40; a outage!; a up; 10; a unknown paused",
+            true,
+        ),
+        (
+            "a outage!; a up; 40; a outage!; a up; 60; a unknown paused",
+            false,
+        ),
         ("a outage!; 99; a up; 100; a unknown paused", false),
         (
             "a@h outage!; b@h outage!; a@h up; 10; a@h unknown paused; b@h up; 60",

@@ -86,3 +86,35 @@ fn a_restricted_user_does_not_silence_an_untold_member_of_a_storm() {
     assert_eq!(world.pages, 13);
     assert_eq!(world.incident(11).acknowledged_by, None);
 }
+
+#[test]
+fn a_restricted_user_whose_only_member_is_untold_responds_to_that_member() {
+    let mut world = World::run(UNTOLD);
+    let monitors = BTreeSet::from(["b".to_owned()]);
+    let author = Author {
+        name: "team",
+        monitors: Some(&monitors),
+        seen_revision: world.seen_revision,
+    };
+
+    let result = world.engine.resolve(1, None, author, None, world.now());
+    world.commit();
+
+    assert_eq!(result, Ok(()));
+    assert!(
+        world
+            .rows
+            .record(1)
+            .render(|name| name == "b")
+            .is_resolved()
+    );
+}
+
+#[test]
+fn a_joiner_keeps_its_claim_when_another_member_changes_teams() {
+    let routes = "route a pager; route b pager; route c pager";
+    let moved = "c@h outage!; route c other; pages 2";
+    World::run(&format!(
+        "{routes}; {UNTOLD}; {moved}; a@h up; 120; pages 3"
+    ));
+}

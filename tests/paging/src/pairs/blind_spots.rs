@@ -136,7 +136,7 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         covers: is_hidden_by_refusal,
     },
     BlindSpot {
-        situation: "The server begins to reject the monitor's login during an outage.",
+        situation: "The server begins to reject the monitor's login during an outage, or seconds before it.",
         reason: "A new refusal shows no recovery.",
         told: Told::OpenPage,
         covers: |pair| {
@@ -145,7 +145,7 @@ const BLIND_SPOTS: &[BlindSpot] = &[
                 pair.distraction,
                 Distraction::Obstacle(EndedLogin | RejectedCredential)
             );
-            is_rejected && pair.order == Order::During
+            is_rejected && pair.order != Order::LongBefore
         },
     },
     BlindSpot {

@@ -139,7 +139,7 @@ fn check_times(
         ));
     }
 
-    // An incident with a neighbour that still fails has no resolution.
+    // The resolution of a shared incident covers the neighbour too.
     if pair.distraction.monitors() > 1 {
         return Ok(());
     }

@@ -35,6 +35,7 @@ pub(super) struct Fleet {
     pub(super) hosting: Option<&'static str>,
     pub(super) deploy: Option<IncidentDeploy>,
     pub(super) upgrade_advice: Option<String>,
+    pub(super) span: Ms,
     pub(super) now: Ms,
 }
 
@@ -54,6 +55,7 @@ impl Fleet {
             hosting: None,
             deploy: None,
             upgrade_advice: None,
+            span: 0,
             now: START,
         };
         let panel = Vec::from_iter(agents.iter().map(|agent| {
@@ -114,6 +116,9 @@ impl Facts<()> for Fleet {
     }
     async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
         Ok(Some(self.info(name)))
+    }
+    async fn span(&self, _: &str) -> Result<Ms, ()> {
+        Ok(self.span)
     }
     async fn latest_deploy(&self, _: &str, _: Ms) -> Answer<IncidentDeploy> {
         Ok(self.deploy.clone())

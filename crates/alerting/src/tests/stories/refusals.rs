@@ -111,3 +111,32 @@ fn other_refusals_are_no_recovery() {
         assert_eq!(state, (&None, "critical".to_owned()), "{}", world.log);
     }
 }
+
+#[test]
+fn an_outage_pages_again_after_a_long_refusal_that_showed_no_recovery() {
+    let mut world = refused(TWO, |second| match second {
+        300..2000 => AuthTokenRejected,
+        _ => Upstream5xx,
+    });
+
+    acknowledge(world.run_until(200));
+    world.run_until(2300);
+
+    let expected = "CRITICAL ACKNOWLEDGED CRITICAL";
+    assert_eq!(outline(&world), expected, "{}", world.log);
+}
+
+#[test]
+fn a_rate_limit_warns_only_if_it_outlasts_the_span() {
+    for (seconds, expected) in [(150, ""), (400, "WARNING RESOLVED")] {
+        let mut world = World::new(TWO, 1, 0, move |_, _, second| {
+            Network::with(&[(A, during(second, seconds, RateLimited))])
+        });
+        world.fleet.credential = Credential::Stored;
+        world.fleet.span = 180_000;
+
+        world.run_until(1200);
+
+        assert_eq!(outline(&world), expected, "{}", world.log);
+    }
+}

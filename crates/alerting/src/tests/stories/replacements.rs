@@ -126,3 +126,13 @@ fn a_warning_that_no_page_replaces_closes_after_the_edit() {
         );
     }
 }
+
+#[test]
+fn errors_in_results_warn_only_once_they_have_outlasted_the_span() {
+    let mut world = failing(None);
+    world.find = error_results;
+    world.fleet.span = 180_000;
+
+    assert!(world.run_until(-225).incidents.is_empty());
+    assert_eq!(world.run_until(-215).incidents.len(), 1);
+}
