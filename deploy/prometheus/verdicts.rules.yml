@@ -146,22 +146,42 @@ groups:
           runbook_url: https://runbooks.example.com/ParallaxPartial.md
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{ $labels.monitor }}
 
-      # The place of a fault grows while agents confirm it, so the alert waits 30 s. It then keeps its
-      # `place` label, because a new label would start a new alert. The summary has the current place.
-      - alert: ParallaxRegional
+      # The current place of each regional fault. `place` is absent if the place is not known.
+      - record: monitor:parallax_monitor_fault_place:regional
+        expr: |
+          topk by (job, monitor) (1, max by (job, monitor, place) (parallax_monitor_fault_place))
+          and on (job, monitor) monitor:parallax_monitor_state:active{state="regional"}
+          or on (job, monitor) max by (job, monitor) (monitor:parallax_monitor_state:active{state="regional"})
+      # The place with which each regional fault alerts. A place grows while agents confirm the fault,
+      # and a new label would start a new alert, so the first operand of `or` keeps the previous value.
+      # It ends with another verdict, or when a single region, provider or agent replaces another of
+      # its kind. A new fault must last 30 s, unless the same place also failed in the last 5 minutes.
+      - record: monitor:parallax_monitor_fault_place:alerting
         expr: |
           (
-            max without (alertname, alertstate, severity) (ALERTS{alertname="ParallaxRegional",alertstate="firing"})
-            and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state="regional"}
+            topk by (job, monitor) (1, monitor:parallax_monitor_fault_place:alerting)
+            and on (job, monitor) ALERTS{alertname="ParallaxRegional",alertstate="firing"}
+            unless on (job, monitor) monitor:parallax_monitor_state:active{state!~"regional|unknown"}
+            unless on (job, monitor) (
+              label_replace(monitor:parallax_monitor_fault_place:regional{place=~"[a-z]+:[^ ,]+"}, "kind", "$1", "place", "([a-z]+):.+")
+              and on (job, monitor, kind) label_replace(monitor:parallax_monitor_fault_place:alerting, "kind", "$1", "place", "([a-z]+):[^ ,]+")
+              unless on (job, monitor, place) monitor:parallax_monitor_fault_place:alerting
+            )
           )
           or on (job, monitor) (
-            (
-              monitor:parallax_monitor_state:active{state="regional"}
-              * on (job, monitor) group_left (place) topk by (job, monitor) (1, parallax_monitor_fault_place)
-              or on (job, monitor) monitor:parallax_monitor_state:active{state="regional"}
-            )
+            monitor:parallax_monitor_fault_place:regional
             and on (job, monitor) parallax_monitor_state{state="regional"} offset 30s == 1
+            unless on (job, monitor) min_over_time(parallax_monitor_state{state="regional"}[30s]) == 0
           )
+          or on (job, monitor) (
+            monitor:parallax_monitor_fault_place:regional
+            and last_over_time(monitor:parallax_monitor_fault_place:regional[5m] offset 30s)
+          )
+      # The summary has the current place.
+      - alert: ParallaxRegional
+        expr: |
+          monitor:parallax_monitor_state:active{state="regional"}
+          * on (job, monitor) group_left (place) topk by (job, monitor) (1, monitor:parallax_monitor_fault_place:alerting)
         keep_firing_for: 1m
         labels: { severity: warning }
         annotations:

@@ -181,7 +181,10 @@ fn promtool_rule_tests_pass() {
     if !is_installed("promtool") {
         return;
     }
-    run_successfully("promtool", &["test", "rules", "prometheus/rules.test.yml"]);
+    for (name, _) in files("deploy/prometheus", ".test.yml") {
+        let path = format!("prometheus/{name}.test.yml");
+        run_successfully("promtool", &["test", "rules", &path]);
+    }
 }
 
 #[test]

@@ -617,6 +617,32 @@ spec:
         keep_firing_for: 1m
         labels:
           severity: warning
+      - expr: |
+          topk by (job, monitor) (1, max by (job, monitor, place) (parallax_monitor_fault_place))
+          and on (job, monitor) monitor:parallax_monitor_state:active{state="regional"}
+          or on (job, monitor) max by (job, monitor) (monitor:parallax_monitor_state:active{state="regional"})
+        record: monitor:parallax_monitor_fault_place:regional
+      - expr: |
+          (
+            topk by (job, monitor) (1, monitor:parallax_monitor_fault_place:alerting)
+            and on (job, monitor) ALERTS{alertname="ParallaxRegional",alertstate="firing"}
+            unless on (job, monitor) monitor:parallax_monitor_state:active{state!~"regional|unknown"}
+            unless on (job, monitor) (
+              label_replace(monitor:parallax_monitor_fault_place:regional{place=~"[a-z]+:[^ ,]+"}, "kind", "$1", "place", "([a-z]+):.+")
+              and on (job, monitor, kind) label_replace(monitor:parallax_monitor_fault_place:alerting, "kind", "$1", "place", "([a-z]+):[^ ,]+")
+              unless on (job, monitor, place) monitor:parallax_monitor_fault_place:alerting
+            )
+          )
+          or on (job, monitor) (
+            monitor:parallax_monitor_fault_place:regional
+            and on (job, monitor) parallax_monitor_state{state="regional"} offset 30s == 1
+            unless on (job, monitor) min_over_time(parallax_monitor_state{state="regional"}[30s]) == 0
+          )
+          or on (job, monitor) (
+            monitor:parallax_monitor_fault_place:regional
+            and last_over_time(monitor:parallax_monitor_fault_place:regional[5m] offset 30s)
+          )
+        record: monitor:parallax_monitor_fault_place:alerting
       - alert: ParallaxRegional
         annotations:
           dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
@@ -628,18 +654,8 @@ spec:
             $labels.job $labels.monitor | query }}{{ . | first | label "place" }}{{ else
             }}{{ or $labels.place `some regions or providers` }}{{ end }}'
         expr: |
-          (
-            max without (alertname, alertstate, severity) (ALERTS{alertname="ParallaxRegional",alertstate="firing"})
-            and on (job, monitor, label_team) monitor:parallax_monitor_state:active{state="regional"}
-          )
-          or on (job, monitor) (
-            (
-              monitor:parallax_monitor_state:active{state="regional"}
-              * on (job, monitor) group_left (place) topk by (job, monitor) (1, parallax_monitor_fault_place)
-              or on (job, monitor) monitor:parallax_monitor_state:active{state="regional"}
-            )
-            and on (job, monitor) parallax_monitor_state{state="regional"} offset 30s == 1
-          )
+          monitor:parallax_monitor_state:active{state="regional"}
+          * on (job, monitor) group_left (place) topk by (job, monitor) (1, monitor:parallax_monitor_fault_place:alerting)
         keep_firing_for: 1m
         labels:
           severity: warning
