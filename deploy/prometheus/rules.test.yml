@@ -106,7 +106,7 @@ tests:
           - exp_labels: { job: p, monitor: docs, state: outage, severity: critical, scope: protocol }
             exp_annotations:
               summary: "docs is down: tcp_refused"
-              description: "The server is failing for a quorum of independent agents, and no other independent agent can reach it. Run `parallax status docs` to see the error."
+              description: "The server is failing for a quorum of independent agents. Run `parallax status docs` to see the error."
               runbook_url: https://runbooks.example.com/ParallaxOutage.md
               dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor=docs
           - exp_labels: { job: p, monitor: small, state: outage, severity: critical, scope: protocol }
@@ -124,7 +124,7 @@ tests:
           - exp_labels: { job: p, monitor: old, state: outage, severity: critical, scope: protocol }
             exp_annotations:
               summary: "old is down"
-              description: "The server is failing for a quorum of independent agents, and no other independent agent can reach it. Run `parallax status old` to see the error."
+              description: "The server is failing for a quorum of independent agents. Run `parallax status old` to see the error."
               runbook_url: https://runbooks.example.com/ParallaxOutage.md
               dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor=old
       - alertname: ParallaxOutage
@@ -133,7 +133,7 @@ tests:
           - exp_labels: { job: p, monitor: docs, state: outage, severity: critical, scope: protocol }
             exp_annotations:
               summary: "docs is down: upstream_5xx"
-              description: "The server is failing for a quorum of independent agents, and no other independent agent can reach it. Run `parallax status docs` to see the error."
+              description: "The server is failing for a quorum of independent agents. Run `parallax status docs` to see the error."
               runbook_url: https://runbooks.example.com/ParallaxOutage.md
               dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor=docs
           - exp_labels: { job: p, monitor: small, state: outage, severity: critical, scope: protocol }
@@ -151,7 +151,7 @@ tests:
           - exp_labels: { job: p, monitor: old, state: outage, severity: critical, scope: protocol }
             exp_annotations:
               summary: "old is down"
-              description: "The server is failing for a quorum of independent agents, and no other independent agent can reach it. Run `parallax status old` to see the error."
+              description: "The server is failing for a quorum of independent agents. Run `parallax status old` to see the error."
               runbook_url: https://runbooks.example.com/ParallaxOutage.md
               dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor=old
     promql_expr_test:

@@ -502,9 +502,8 @@ spec:
             $labels.monitor | query -}} The server is failing for the agents that can
             vote. This is weak evidence, because the monitor has too few independent agents
             or canaries to rule out a fault on their side. {{- else -}} The server is
-            failing for a quorum of independent agents, and no other independent agent
-            can reach it. {{- end }} Run `parallax status {{ $labels.monitor }}` to see
-            the error.'
+            failing for a quorum of independent agents. {{- end }} Run `parallax status
+            {{ $labels.monitor }}` to see the error.'
           runbook_url: https://runbooks.example.com/ParallaxOutage.md
           summary: '{{ $labels.monitor }} {{ if eq $value 2.0 }}has a critical incident{{
             else }}is down{{ end }}{{ with printf "parallax_monitor_reason{job=%q,monitor=%q,reason!=''''}"
