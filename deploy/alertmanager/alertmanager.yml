@@ -1,8 +1,8 @@
 # Example routes and inhibition rules. Replace the receivers at the end with your own.
 route:
   receiver: chat
-  # Monitors that fail in the same way share one notification, because the failure of a hosting or
-  # network provider affects many of them at once.
+  # Warnings of the same name share one notification, because the failure of a hosting or network
+  # provider affects many monitors at once.
   group_by: [alertname, label_team]
   # Alerts that resolve within this time send no notification.
   group_wait: 30s
@@ -11,12 +11,13 @@ route:
   routes:
     - matchers: [severity = critical]
       receiver: pager
-      # Some receivers, such as PagerDuty, create one incident per group and do not page for alerts
-      # that join it later. For those, give each monitor its own group:
-      # group_by: [alertname, label_team, job, monitor]
-      # The coordinator has already confirmed the verdict. This delay only batches simultaneous failures.
+      # Each monitor pages by itself, and again if a tool outage widens (`scope`). Receivers such as
+      # PagerDuty create one incident per group, and do not page for alerts that join it later.
+      # If your receiver announces every change of a group, delete this line to group a team's outages.
+      group_by: [alertname, label_team, job, monitor, scope, kind]
+      # The coordinator has already confirmed the verdict. This delay lets inhibiting alerts arrive.
       group_wait: 5s
-      # The longest extra delay for an outage that joins a group that has already paged.
+      # The longest extra delay for a resolution, or for an alert that joins a group that has paged.
       group_interval: 30s
       repeat_interval: 4h
       # To page a team based on the monitor's `team` label:
