@@ -197,7 +197,7 @@ async fn the_button_replaces_the_warning_with_a_page_that_quotes_the_server() {
     until_sent("run: parallax monitor edit docs --fail-on-error-result").await;
 
     browser.submit(BUTTON, &[("action", "save")]).await;
-    until_sent("a page replaces this warning").await;
+    until_sent("replaced by incident 2").await;
     until_sent("CRITICAL").await;
     browser.until("/ui/incidents", "/ui/incidents/2").await;
     browser
