@@ -118,8 +118,8 @@ pub mod internal {
         MAX_WIDGETS, RegionalWidgetFault, WIDGET_BROKEN, Widget, WidgetReport, WidgetState,
     };
     pub use crate::words::{
-        change, changed_tools, changes, class_name, failure, group_changes, hosted, next_step,
-        phrase, phrase_of_code, region_name, verdict_name, with_status,
+        Advice, change, changed_tools, changes, class_name, failure, group_changes, hosted,
+        next_step, phrase, phrase_of_code, region_name, verdict_name, with_status,
     };
 }
 

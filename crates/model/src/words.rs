@@ -79,11 +79,35 @@ pub fn phrase_of_code(code: &str) -> String {
     }
 }
 
-/// Returns what to do first about the `reason` of a verdict or an incident.
+/// What to do first about a problem. It is displayed with both parts, and short messages use only `step`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Advice {
+    /// A sentence about what the error shows.
+    pub meaning: Option<&'static str>,
+    /// What to do.
+    pub step: &'static str,
+}
+
+impl std::fmt::Display for Advice {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.meaning {
+            Some(meaning) => write!(f, "{meaning} {}", self.step),
+            None => f.write_str(self.step),
+        }
+    }
+}
+
+/// Returns the advice for the `reason` of a verdict or an incident.
 #[must_use]
-pub fn next_step(code: &str) -> Option<&'static str> {
-    let row = code.parse().ok().map(table::row);
-    row.or_else(|| table::verdict_row(code)).map(|row| row.1)
+pub fn next_step(code: &str) -> Option<Advice> {
+    let reason = code.parse().ok();
+    let (_, step) = reason
+        .map(table::row)
+        .or_else(|| table::verdict_row(code))?;
+    Some(Advice {
+        meaning: reason.and_then(table::meaning),
+        step,
+    })
 }
 
 /// Returns the name of a verdict.
@@ -141,7 +165,7 @@ mod tests {
             assert!(text.len() <= 48, "{reason}: {text}");
             assert_eq!(phrase_of_code(reason.as_str()), text);
             assert!(seen.insert(text), "{reason} shares its phrase");
-            let step = next_step(reason.as_str()).unwrap();
+            let step = next_step(reason.as_str()).unwrap().step;
             assert!(step.starts_with(char::is_uppercase) && step.ends_with('.'));
         }
     }

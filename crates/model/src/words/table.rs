@@ -10,8 +10,7 @@ const DNS_SERVER: &str = "Check the domain's name servers and its DNSSEC signatu
 const NETWORK: &str = "Check that the host is running, then its firewall and load balancer.";
 const CRASH: &str = "Check whether the server is crashing or restarting, and read its log.";
 const TLS: &str = "Check the TLS settings of the server or its load balancer.";
-const HANG: &str =
-    "The server accepts connections but hangs. Check its load and the services that it waits for.";
+const HANG: &str = "Check its load and the services that it waits for.";
 const PROXY: &str =
     "Check for a proxy that changes requests or responses, then the server's last release.";
 const URL: &str = "Check the monitor's URL, and the routes of the proxy in front of the server.";
@@ -30,7 +29,7 @@ pub(super) const fn row(reason: Reason) -> Row {
         R::DnsTimeout => ("DNS timeout", DNS_SERVER),
         R::DnsServfail => ("DNS server error", DNS_SERVER),
         R::DnsBlockedAddr => ("address blocked by the agent's policy", "Add the address to the agent's allow setting, or correct the URL."),
-        R::TcpRefused => ("connection refused", "Nothing is listening on the port. Check that the server is running, and start it."),
+        R::TcpRefused => ("connection refused", "Check that the server is running, and start it."),
         R::TcpTimeout => ("connection timed out", NETWORK),
         R::TcpReset => ("connection reset", CRASH),
         R::TcpUnreachable => ("no route to the host", NETWORK),
@@ -49,7 +48,7 @@ pub(super) const fn row(reason: Reason) -> Row {
         R::HttpBodyTooLarge => ("response too large", "Check why the response has grown, or raise the monitor's size limit."),
         R::NotFound => ("no MCP endpoint at the URL", URL),
         R::NotMcp => ("non-MCP response", URL),
-        R::Upstream5xx => ("HTTP 5xx", "The server, or a proxy in front of it, cannot serve requests. Check that the server is running and healthy."),
+        R::Upstream5xx => ("HTTP 5xx", "Check that the server is running and healthy."),
         R::Server5xx => ("HTTP 5xx from the server", LOG),
         R::Client4xx => ("HTTP 4xx from the server", PROXY),
         R::RateLimited => ("rate limit reached", "Raise the server's rate limit for the agents, or lengthen the monitor's interval."),
@@ -91,6 +90,20 @@ pub(super) const fn row(reason: Reason) -> Row {
         R::ProberInternal => ("internal error in the agent", AGENT),
         R::TlsUnsupported => ("TLS algorithm that the probe lacks", "Enable a common cipher suite and key type on the server."),
     }
+}
+
+/// Returns what an error shows, if its phrase does not already say so.
+#[rustfmt::skip]
+pub(super) fn meaning(reason: Reason) -> Option<&'static str> {
+    const MEANINGS: [(Reason, &str); 4] = [
+        (Reason::TcpRefused, "Nothing is listening on the port."),
+        (Reason::HttpTimeoutHeaders, HANGS),
+        (Reason::HttpTimeoutBody, HANGS),
+        (Reason::Upstream5xx, "The server, or a proxy in front of it, cannot serve requests."),
+    ];
+    const HANGS: &str = "The server accepts connections but hangs.";
+
+    MEANINGS.into_iter().find_map(|(own, meaning)| (own == reason).then_some(meaning))
 }
 
 /// Returns the row for a reason that only a verdict or an incident can have.

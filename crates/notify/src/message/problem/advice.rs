@@ -6,10 +6,10 @@ use assessment::internal::{
     sides,
 };
 use model::Reason;
-use model::internal::{login, next_step};
+use model::internal::{Advice, login, next_step};
 use model::verdict::Verdict;
 
-use self::Advice::{Brief, Local, Routine, Specific};
+use self::Step::{Brief, Local, Routine, Specific};
 use super::{Problem, assess};
 use crate::context::is_about_path;
 
@@ -19,22 +19,36 @@ const HANG: &str = "Check the server's load and dependencies. Is it a cold start
 const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
                           the monitor's step_timeout to 60s and total_timeout to 90s.";
 /// The first step when only some regions or providers fail.
-const REGIONAL: &str = "The server works from elsewhere, so check the network path, DNS and any \
-                        CDN or replica that serves the failing regions.";
-const ONE_AGENT: &str = "Other agents in its region succeed, so check the address that this agent's DNS \
-                         resolver returns, its own network, and any firewall rule for its address.";
-const ONE_PROVIDER: &str = "The server works from other providers, so check the route from this provider, \
-                            and any firewall rule for its address ranges.";
-const MTU: &str =
-    "The failing agents can connect, so the path may drop only large packets: check its MTU.";
+const REGIONAL: Inference = Inference {
+    observation: "The server works from elsewhere",
+    step: "check the network path, DNS and any CDN or replica that serves the failing regions.",
+};
+const ONE_AGENT: Inference = Inference {
+    observation: "Other agents in its region succeed",
+    step: "check the address that this agent's DNS resolver returns, its own network, and any firewall rule for its address.",
+};
+const ONE_PROVIDER: Inference = Inference {
+    observation: "The server works from other providers",
+    step: "check the route from this provider, and any firewall rule for its address ranges.",
+};
+const MTU: Inference = Inference {
+    observation: "The failing agents can connect",
+    step: "the path may drop only large packets: check its MTU.",
+};
 const CACHED: &str = "The agents that still succeed may have cached an earlier answer.";
-const SOME_REFUSED: &str =
-    "Other agents are admitted, so look for a rule about the failing agents' addresses.";
-const OTHER_ADDRESS: &str = "The server works from elsewhere, so start with the address or CDN location \
-                             that DNS gives the failing agents.";
+const SOME_REFUSED: Inference = Inference {
+    observation: "Other agents are admitted",
+    step: "look for a rule about the failing agents' addresses.",
+};
+const OTHER_ADDRESS: Inference = Inference {
+    observation: "The server works from elsewhere",
+    step: "start with the address or CDN location that DNS gives the failing agents.",
+};
 /// The first step when only some regions or providers are slow or lose packets.
-const PATH: &str = "The server is normal from elsewhere, so check the network path and any CDN or \
-                    replica that serves the affected agents.";
+const PATH: Inference = Inference {
+    observation: "The server is normal from elsewhere",
+    step: "check the network path and any CDN or replica that serves the affected agents.",
+};
 const EVERY_PATH: &str =
     "Check the server's uplink, and the network status of its hosting provider or CDN.";
 const ONLY_PATH: &str = "Check the uplinks of the server and of the agent. An agent at another provider would tell them apart.";
@@ -44,14 +58,22 @@ const AGENT_NETWORK: &str =
 const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
                        other agents with: parallax agents list";
 
+/// A step that follows from where the server works.
+#[derive(Clone, Copy)]
+struct Inference {
+    observation: &'static str,
+    /// A clause that can follow "so".
+    step: &'static str,
+}
+
 /// Sentences of advice.
-enum Advice {
+enum Step {
     /// Follows from this fault.
     Specific(String),
     /// Fits most faults, or repeats another line. Messages for people omit it.
     Routine(String),
-    /// Can start with the places that work, up to `, so`. Messages for people have those in another line.
-    Local(&'static str),
+    /// Messages for people omit its observation, because another line has the places that work.
+    Local(Inference),
     /// Replaces routine advice in messages for people.
     Brief(&'static str),
 }
@@ -61,7 +83,7 @@ impl Problem<'_> {
     pub(in crate::message) fn next_step(&self) -> String {
         let all = self.advice().into_iter().filter_map(|advice| match advice {
             Specific(text) | Routine(text) => Some(text),
-            Local(text) => Some(text.to_owned()),
+            Local(Inference { observation, step }) => Some(format!("{observation}, so {step}")),
             Brief(_) => None,
         });
         Vec::from_iter(all).join(" ")
@@ -73,15 +95,12 @@ impl Problem<'_> {
             Specific(text) => Some(text),
             Routine(_) => None,
             Brief(text) => Some(text.to_owned()),
-            Local(text) => {
-                let step = text.split_once(", so ").map_or(text, |(_, step)| step);
-                Some(step[..1].to_uppercase() + &step[1..])
-            }
+            Local(Inference { step, .. }) => Some(step[..1].to_uppercase() + &step[1..]),
         });
         Vec::from_iter(specific).join(" ")
     }
 
-    fn advice(&self) -> Vec<Advice> {
+    fn advice(&self) -> Vec<Step> {
         let incident = self.incident;
         let monitor = self.failure.map(|failure| &failure.monitor);
         let monitor = monitor
@@ -104,7 +123,7 @@ impl Problem<'_> {
         }
         if is_about_path(incident) {
             return vec![
-                Local(self.path_step()),
+                self.path_step(),
                 Routine(format!("To compare the regions: parallax status {monitor}")),
             ];
         }
@@ -128,7 +147,7 @@ impl Problem<'_> {
     }
 
     /// Returns the recent changes to check, and the advice for the probes' error.
-    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> Vec<Advice> {
+    fn failure_steps(&self, assessment: &Assessment, monitor: &str) -> Vec<Step> {
         let incident = self.incident;
         let mut steps = Vec::new();
         let deploy = incident.deploy.as_ref();
@@ -156,7 +175,7 @@ impl Problem<'_> {
             let is_running =
                 self.facts.probes.is_some() && self.reason == Some(Reason::Upstream5xx);
             match advice {
-                Some(text) if is_running => steps.push(Routine(text.to_owned())),
+                Some(advice) if is_running => steps.push(Routine(advice.to_string())),
                 _ => steps.extend(error_steps(self.reason, advice)),
             }
             if self.reason == Some(Reason::HttpTimeoutHeaders) {
@@ -177,20 +196,20 @@ impl Problem<'_> {
     }
 
     /// Returns the first step for slow or lossy paths.
-    fn path_step(&self) -> &'static str {
+    fn path_step(&self) -> Step {
         let incident = self.incident;
         if assess(incident, &self.facts).cause == Cause::AgentNetwork {
-            AGENT_NETWORK
+            Specific(AGENT_NETWORK.to_owned())
         } else if incident.scope.as_deref() != Some(EVERYWHERE) {
-            PATH
+            Local(PATH)
         } else if incident
             .evidence
             .as_ref()
             .is_some_and(|it| it.independent_failing == 1)
         {
-            ONLY_PATH
+            Specific(ONLY_PATH.to_owned())
         } else {
-            EVERY_PATH
+            Specific(EVERY_PATH.to_owned())
         }
     }
 
@@ -207,29 +226,33 @@ impl Problem<'_> {
 }
 
 /// Divides an error's own advice.
-fn error_steps(reason: Option<Reason>, advice: Option<&str>) -> Vec<Advice> {
+fn error_steps(reason: Option<Reason>, advice: Option<Advice>) -> Vec<Step> {
     use Reason as R;
 
     let Some(advice) = advice else {
         return Vec::new();
     };
-    match (reason, advice.split_once(". ")) {
+    match reason {
         // The server's words say more than the advice to read them.
-        (Some(R::Server5xx | R::McpRpcError | R::McpInitRejected | R::ToolError), _) => {
-            vec![Routine(advice.to_owned())]
+        Some(R::Server5xx | R::McpRpcError | R::McpInitRejected | R::ToolError) => {
+            vec![Routine(advice.to_string())]
         }
-        (Some(R::TcpRefused | R::Upstream5xx), Some((meaning, step))) => {
-            vec![Routine(format!("{meaning}.")), Specific(step.to_owned())]
+        Some(R::HttpTimeoutHeaders | R::HttpTimeoutBody) => {
+            vec![Routine(advice.to_string()), Brief(HANG)]
         }
-        (Some(R::HttpTimeoutHeaders | R::HttpTimeoutBody), _) => {
-            vec![Routine(advice.to_owned()), Brief(HANG)]
+        Some(_) | None => {
+            let meaning = advice.meaning.map(|meaning| Routine(meaning.to_owned()));
+            Vec::from_iter(
+                meaning
+                    .into_iter()
+                    .chain([Specific(advice.step.to_owned())]),
+            )
         }
-        _ => vec![Specific(advice.to_owned())],
     }
 }
 
 /// Returns the steps for an error that only the agents in `place` get. `advice` is the error's own.
-fn local_steps(reason: Option<Reason>, advice: Option<&str>, place: &[Area]) -> Vec<Advice> {
+fn local_steps(reason: Option<Reason>, advice: Option<Advice>, place: &[Area]) -> Vec<Step> {
     use Reason as R;
 
     let path = Local(match place {
@@ -243,13 +266,15 @@ fn local_steps(reason: Option<Reason>, advice: Option<&str>, place: &[Area]) -> 
         Some(R::TlsTimeout | R::HttpTimeoutHeaders | R::HttpTimeoutBody | R::McpSseStalled) => {
             return vec![path, Local(MTU)];
         }
-        Some(R::DnsNxdomain | R::DnsNoData | R::DnsTimeout | R::DnsServfail) => CACHED,
-        Some(reason) if reason.class() == model::Class::Refused => SOME_REFUSED,
-        Some(_) => OTHER_ADDRESS,
+        Some(R::DnsNxdomain | R::DnsNoData | R::DnsTimeout | R::DnsServfail) => {
+            Specific(CACHED.to_owned())
+        }
+        Some(reason) if reason.class() == model::Class::Refused => Local(SOME_REFUSED),
+        Some(_) => Local(OTHER_ADDRESS),
     };
 
     let mut steps = error_steps(reason, advice);
-    steps.push(Local(place_step));
+    steps.push(place_step);
     steps
 }
 
