@@ -11,7 +11,7 @@ use assessment::internal::{
 use incident::Ms;
 use incident::internal::Update;
 use verdict::Transition;
-use verdict::internal::{is_past_outage, late_successes};
+use verdict::internal::{Explanations, is_past_outage};
 
 use crate::detectors::network::path_warning;
 use crate::facts::{Facts, witness};
@@ -55,8 +55,12 @@ impl Tracker {
         name: &str,
         transition: &Transition,
     ) -> Result<(), E> {
-        let agents = late_successes(&transition.evidence);
-        let served = Vec::from_iter(agents.map(|agent| witness(facts, agent, WitnessState::Ok)));
+        let agents = Explanations::read(&transition.evidence).reached_by;
+        let served = Vec::from_iter(
+            agents
+                .iter()
+                .map(|agent| witness(facts, agent, WitnessState::Ok)),
+        );
         let now = facts.now().max(transition.at);
 
         if !served.is_empty()

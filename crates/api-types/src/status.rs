@@ -103,7 +103,16 @@ pub struct Witnesses {
     pub ok: Vec<String>,
     /// The agents that have no vote, each with the reason.
     pub abstaining: Vec<Abstention>,
-    /// Faults outside the target that would explain the failures, such as `region:eu`.
+    /// Facts behind the verdict. Ignore an entry of an unknown kind, because later releases can add kinds.
+    ///
+    /// - `region:`, `provider:`, `transit:`, `resolver:`, `version:` or `agent:`, joined by ` + ` or ` or `: faults outside the target that would
+    ///   explain the failures. A second such entry is the place that remains after successes are considered.
+    /// - `edge:` or `instance:`: the part of the target that explains an outage.
+    /// - `fails_at:ADDRESS` and `works_at:ADDRESS`: the addresses that fail, and those that work.
+    /// - `reached_by:AGENT`: late results of that agent have disproved the latest outage.
+    /// - `monitor:edited`: the failures ended with an edit of the monitor.
+    /// - `limit:lasting`: a rate limit after an outage has lasted without a failure.
+    /// - A sentence: what was measured about a slowdown, a lossy path or a rollout.
     pub explanations: Vec<String>,
 }
 

@@ -1,7 +1,7 @@
 //! When an episode starts, and whether its end is a recovery.
 
 use model::verdict::Verdict;
-use verdict::internal::{Cause, RuleId, follows_edit};
+use verdict::internal::{Cause, Explanations, RuleId};
 use verdict::{Ms, Transition};
 
 /// Why an episode has ended without a recovery.
@@ -18,7 +18,8 @@ pub enum Closure {
 impl Closure {
     pub(crate) fn of(transition: &Transition) -> Option<Self> {
         let is_new_baseline = Cause::of(transition.reason.as_deref()) == Some(Cause::NewBaseline);
-        follows_edit(&transition.evidence)
+        Explanations::read(&transition.evidence)
+            .follows_edit
             .then_some(Self::Edited)
             .or(is_new_baseline.then_some(Self::NewBaseline))
     }

@@ -6,8 +6,8 @@ use api_types::rollout::Rollout;
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
 use verdict::internal::{
-    AddressSplit, Cause as Label, Finding, Harm, RuleId, Symptom, Weakness, is_path_finding,
-    recorded_share,
+    AddressSplit, Cause as Label, Explanations, Finding, Harm, RuleId, Symptom, Weakness,
+    is_path_finding,
 };
 use verdict::transition::Share;
 use verdict::{Ms, Transition};
@@ -192,18 +192,16 @@ impl Assessment {
             it.cause = Cause::Addresses;
         }
         it.place.agents = evidence.failing.len();
-        it.place.addresses = AddressSplit::of(evidence);
+
+        let explanations = Explanations::read(evidence);
+        it.place.addresses = explanations.addresses;
         if let Some(split) = &it.place.addresses {
             it.place.edges = split.failing.iter().map(ToString::to_string).collect();
         } else if *verdict == Verdict::Outage {
-            // The scope of an outage is the part of the server, so its edges are among the explanations.
-            let named = evidence
-                .explanations
-                .iter()
-                .flat_map(|entry| edges(Some(entry)));
+            let named = edges(explanations.target_part.as_deref());
             it.place.edges = named.map(str::to_owned).collect();
         }
-        it.share = recorded_share(evidence);
+        it.share = explanations.share;
         it.weakness = Weakness::of(transition);
         (it.since, it.closure) = (episode::start(transition), Closure::of(transition));
         it

@@ -2,7 +2,7 @@
 
 use model::verdict::Verdict;
 use verdict::Transition;
-use verdict::internal::{RuleId, is_lasting_limit};
+use verdict::internal::{Explanations, RuleId};
 
 use crate::access::{Access, Answer, Credential, is_refusal, is_serving};
 use crate::grade::is_challenge;
@@ -83,7 +83,7 @@ fn is_return(unserved: &[Transition], is_new: bool) -> bool {
         } else if is_usual {
             // A gateway in front of a dead server alternates between 429 and 502.
             has_returned = transition.verdict != Verdict::RateLimited
-                || is_lasting_limit(&transition.evidence);
+                || Explanations::read(&transition.evidence).is_lasting_limit;
             is_down = !has_returned;
             usual = Some(transition);
         }

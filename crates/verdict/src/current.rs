@@ -5,7 +5,7 @@ use model::verdict::{Flag, Verdict};
 
 use crate::labels::{Cause, RuleId, Scope};
 use crate::stand_ins::Steps;
-use crate::transition::share::without_share;
+use crate::transition::explanation_list::remove_share;
 use crate::{Evidence, Ms, Transition};
 
 /// The current verdict of a monitor, with its details.
@@ -62,17 +62,20 @@ impl CurrentVerdict {
 
     /// Returns the state that a transition led to.
     pub(crate) fn after(change: &Transition) -> Self {
-        let evidence = (change.verdict != Verdict::Up).then(|| Evidence {
-            explanations: without_share(change.evidence.explanations.clone()),
-            ..change.evidence.clone()
-        });
+        let mut evidence = if change.verdict == Verdict::Up {
+            Evidence::default()
+        } else {
+            change.evidence.clone()
+        };
+        remove_share(&mut evidence);
+
         Self {
             verdict: change.verdict,
             scope: change.scope.clone(),
             reason: change.reason.clone(),
             flags: change.flags.clone(),
             since: change.since,
-            evidence: evidence.unwrap_or_default(),
+            evidence,
         }
     }
 

@@ -80,16 +80,13 @@ pub mod internal {
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
     pub use crate::rollout::Rollout;
     pub use crate::stages::evidence::{MAX_ROLLOUT_DURATION, Timing};
-    pub use crate::stages::rules::disproof::late_successes;
-    pub use crate::stages::rules::episode::follows_edit;
-    pub use crate::stages::rules::lasting_limit::is_lasting_limit;
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;
     pub use crate::transition::address_split::AddressSplit;
     pub use crate::transition::explanation::Weakness;
+    pub use crate::transition::explanation_list::{Explanations, remove_share};
     pub use crate::transition::lateness::is_past_outage;
-    pub use crate::transition::share::{recorded_share, without_share};
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place, transition_place};
 }
 

@@ -10,6 +10,7 @@ use crate::{Ms, Witness};
 
 pub(crate) mod address_split;
 pub(crate) mod explanation;
+pub(crate) mod explanation_list;
 pub(crate) mod lateness;
 pub(crate) mod share;
 
@@ -83,10 +84,16 @@ pub struct Evidence {
     pub abstaining: Vec<Abstains>,
     /// Time from the first to the latest failed probe, in milliseconds. For `witnesses_silent`, the time since the last usable result.
     pub span_ms: Ms,
-    /// Faults outside the target that would explain the failures, such as `region:eu`. For rules 5c
-    /// and 5d, and for latency, a description of what was measured follows. `monitor:edited` means that
-    /// the failures ended with an edit of the monitor. `reached_by:AGENT` means that late results of that
-    /// agent have disproved the latest outage. `limit:lasting` means that a rate limit after an outage has lasted without a failure.
+    /// Facts behind the verdict. Ignore an entry of an unknown kind, because later releases can add kinds.
+    ///
+    /// - `region:`, `provider:`, `transit:`, `resolver:`, `version:` or `agent:`, joined by ` + ` or ` or `: faults outside the target that would
+    ///   explain the failures. A second such entry is the place that remains after successes are considered.
+    /// - `edge:` or `instance:`: the part of the target that explains an outage.
+    /// - `fails_at:ADDRESS` and `works_at:ADDRESS`: the addresses that fail, and those that work.
+    /// - `reached_by:AGENT`: late results of that agent have disproved the latest outage.
+    /// - `monitor:edited`: the failures ended with an edit of the monitor.
+    /// - `limit:lasting`: a rate limit after an outage has lasted without a failure.
+    /// - A sentence: what was measured about a slowdown, a lossy path or a rollout.
     pub explanations: Vec<String>,
     /// How long a vote is valid, in milliseconds.
     pub ttl_ms: Ms,

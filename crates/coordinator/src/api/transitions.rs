@@ -8,6 +8,7 @@ use axum::Json;
 use axum::extract::State;
 use serde_json::{Value, json};
 use store::Store as _;
+use verdict::internal::remove_share;
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
@@ -67,7 +68,9 @@ fn transition(seq: u64, change: verdict::Transition, trace: Option<TraceComparis
     }
 }
 
-fn evidence(evidence: verdict::Evidence) -> Evidence {
+fn evidence(mut evidence: verdict::Evidence) -> Evidence {
+    remove_share(&mut evidence);
+
     let failing = evidence.failing.into_iter().map(|vote| FailingVote {
         agent: vote.agent,
         region: vote.region,
@@ -91,7 +94,7 @@ fn evidence(evidence: verdict::Evidence) -> Evidence {
         ok: evidence.ok,
         abstaining: convert::abstentions(evidence.abstaining),
         span_ms: evidence.span_ms,
-        explanations: verdict::internal::without_share(evidence.explanations),
+        explanations: evidence.explanations,
         ttl_ms: evidence.ttl_ms,
         rhythm_ms: evidence.rhythm_ms,
         group: evidence.group.map(|group| EvidenceGroup {

@@ -8,7 +8,7 @@ pub(super) use assessment::internal::Service;
 use assessment::internal::{Assessment, Closure};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::AccessHistory;
+use verdict::internal::{AccessHistory, Explanations};
 use verdict::{Ms, Transition};
 
 use super::{Gaps, false_alarms};
@@ -111,9 +111,9 @@ impl Log {
 
     /// Applies the monitor's next transition, including those of a pause.
     pub fn handle_transition(&mut self, transition: &Transition) {
-        if verdict::internal::late_successes(&transition.evidence)
-            .next()
-            .is_some()
+        if !Explanations::read(&transition.evidence)
+            .reached_by
+            .is_empty()
         {
             self.confine_latest_outage();
         }

@@ -11,10 +11,11 @@ use super::view::{Tally, View};
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, Scope};
 use crate::transition::Said;
+use crate::transition::explanation_list::Explanations;
 use crate::types::Queue;
 use crate::witness::fault_place::Sides;
 use crate::{Evidence, Ms, Transition, Witness};
-use grounds::{evidence, explain, findings, flags, reaching};
+use grounds::{evidence, explain, flags, measurement, reaching};
 use paging::Paging;
 
 /// How long a regional or partial fault must affect fewer agents before its scope is updated.
@@ -91,13 +92,18 @@ impl Transitions {
             page,
             evidence: evidence(view, proposal, tally, memory),
         };
-        explain(view, &mut change);
-        memory.episode.annotate(&mut change);
-        memory.disproof.annotate(&mut change);
-        memory.lasting_limit.annotate(view, &mut change);
-        if let Some(split) = address::split(view, proposal) {
-            split.record_in(&mut change.evidence);
-        }
+        let share = explain(view, &mut change);
+        memory.episode.extend_span(&mut change.evidence);
+
+        let explanations = Explanations {
+            is_lasting_limit: memory.lasting_limit.has_lasted(view, change.verdict),
+            reached_by: memory.disproof.reached_by(change.verdict),
+            follows_edit: memory.episode.follows_edit(&change),
+            share,
+            addresses: address::split(view, proposal),
+            ..Explanations::read(&change.evidence)
+        };
+        explanations.write(&mut change.evidence);
         Some(change)
     }
 
@@ -211,9 +217,9 @@ fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
     if proposal.is_about_paths() || view.current.is_about_paths() {
         return new == old && view.current.evidence.is_by(proposal.rule);
     } else if new == Some(Cause::MixedRollout) {
-        let known = view.current.evidence.explanations.last();
+        let known = Explanations::read(&view.current.evidence).measurement;
         return new == old
-            && findings(view, proposal, tally).is_none_or(|behind| Some(&behind) == known);
+            && measurement(view, proposal, tally).is_none_or(|behind| Some(behind) == known);
     } else if proposal.verdict == Verdict::RateLimited {
         return view.current.evidence.is_by(proposal.rule);
     } else if proposal.verdict == Verdict::AuthWalled {

@@ -6,6 +6,7 @@ use model::internal::{failure, hosted, phrase_of_code};
 use model::monitor::OutageRule;
 use model::verdict::{Flag, Verdict};
 
+use super::explanation_list::Explanations;
 use super::{Evidence, Group, Said, Share};
 use crate::current::CurrentVerdict;
 use crate::labels::{Cause, RuleId, Scope};
@@ -78,7 +79,7 @@ fn explain_verdict(current: &CurrentVerdict) -> String {
                 .to_owned()
         }
         Verdict::Degraded if current.is_about_paths() => {
-            evidence.explanations.last().cloned().unwrap_or_default()
+            Explanations::read(evidence).measurement.unwrap_or_default()
         }
         Verdict::Up if evidence.independent_ok == 0 => {
             "The target was up until recently, but no agent has a current success. \
@@ -168,15 +169,9 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
     let cause = if scope.is_empty() {
         "No small set of regions or providers explains this".to_owned()
     } else {
-        // The second explanation is the place, if successes narrow the scope down.
-        format!(
-            "Likely cause: {}",
-            evidence
-                .explanations
-                .get(1)
-                .map_or(scope, String::as_str)
-                .replace(':', " ")
-        )
+        let place = Explanations::read(evidence).place;
+        let place = place.as_deref().unwrap_or(scope);
+        format!("Likely cause: {}", place.replace(':', " "))
     };
     let rule = if evidence.independent_failing >= evidence.quorum && evidence.independent_ok > 0 {
         "It is not an outage, because the target still serves other places".to_owned()
@@ -191,9 +186,8 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
 
 fn explain_degraded(current: &CurrentVerdict) -> String {
     let evidence = &current.evidence;
-    let findings = evidence
-        .explanations
-        .last()
+    let findings = Explanations::read(evidence)
+        .measurement
         .map(|sentence| format!(". {sentence}"))
         .unwrap_or_default();
     match current.cause() {

@@ -6,8 +6,6 @@ use model::{Reason, Step};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Evidence;
-
 /// How many of the latest probes failed, counted over all agents and including confirmations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "FailingShare")]
@@ -53,11 +51,9 @@ impl fmt::Display for Share {
     }
 }
 
-/// Starts the code that stores a [`Share`] among the explanations. The released evidence has no field for it.
-const CODE: &str = "share:";
-
 impl Share {
-    pub(crate) fn code(&self) -> String {
+    /// Returns the stored form.
+    pub(super) fn code(&self) -> String {
         let Self {
             failures,
             probes,
@@ -65,33 +61,18 @@ impl Share {
             reason,
             http_status,
         } = self;
-        format!(
-            "{CODE}{failures}:{probes}:{step}:{reason}:{}",
-            http_status.unwrap_or_default()
-        )
+        let status = http_status.unwrap_or_default();
+        format!("{failures}:{probes}:{step}:{reason}:{status}")
     }
-}
 
-/// Returns the share of failures that a transition has recorded.
-#[must_use]
-pub fn recorded_share(evidence: &Evidence) -> Option<Share> {
-    let code = evidence
-        .explanations
-        .iter()
-        .find_map(|it| it.strip_prefix(CODE))?;
-    let mut parts = code.split(':');
-    Some(Share {
-        failures: parts.next()?.parse().ok()?,
-        probes: parts.next()?.parse().ok()?,
-        step: parts.next()?.parse().ok()?,
-        reason: parts.next()?.parse().ok()?,
-        http_status: parts.next()?.parse().ok().filter(|status| *status != 0),
-    })
-}
-
-/// Returns a transition's explanations without the recorded share, which is not for users.
-#[must_use]
-pub fn without_share(mut explanations: Vec<String>) -> Vec<String> {
-    explanations.retain(|it| !it.starts_with(CODE));
-    explanations
+    pub(super) fn from_code(code: &str) -> Option<Self> {
+        let mut parts = code.split(':');
+        Some(Self {
+            failures: parts.next()?.parse().ok()?,
+            probes: parts.next()?.parse().ok()?,
+            step: parts.next()?.parse().ok()?,
+            reason: parts.next()?.parse().ok()?,
+            http_status: parts.next()?.parse().ok().filter(|status| *status != 0),
+        })
+    }
 }

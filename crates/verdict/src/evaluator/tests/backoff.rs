@@ -1,6 +1,7 @@
 //! Tests of rate limiting and back-off.
 
 use super::*;
+use crate::internal::Explanations;
 
 /// Returns a plan in which the `affected` agents are rate-limited at 60 s and then skip their slots
 /// for `pause`. The other agents see `others` during that time.
@@ -236,7 +237,7 @@ fn lasting_limit_at(wait: Ms, fails_again: fn(Ms) -> bool) -> Option<Ms> {
     world.run(1500 * SECOND);
 
     let mut log = world.log.iter();
-    let lasting = log.find(|change| crate::internal::is_lasting_limit(&change.evidence));
+    let lasting = log.find(|change| Explanations::read(&change.evidence).is_lasting_limit);
     lasting.map(|change| change.at / SECOND)
 }
 

@@ -2,6 +2,7 @@
 
 use super::long_running::{THREE, TWO, with_panel};
 use super::*;
+use crate::internal::Explanations;
 
 const MINUTE: Ms = 60 * SECOND;
 const ONE: &[(&str, &str)] = &[("eu", "a")];
@@ -372,7 +373,7 @@ fn an_edit_at_the_start_of_maintenance_is_not_a_recovery() {
         let is_closed = world
             .log
             .iter()
-            .any(|it| crate::internal::follows_edit(&it.evidence));
+            .any(|it| Explanations::read(&it.evidence).follows_edit);
         assert_eq!(is_closed, follows_edit, "{:#?}", world.log);
     }
 }

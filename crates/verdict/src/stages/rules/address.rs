@@ -9,6 +9,7 @@ use crate::labels::{Cause, RuleId, Scope};
 use crate::stages::evidence::{AddressResults, report_period};
 use crate::stages::view::{Tally, View};
 use crate::transition::address_split::AddressSplit;
+use crate::transition::explanation_list::Explanations;
 
 /// How long after the first failed probe began a regional fault waits for address checks.
 const CHECK_TIMEOUT: Ms = 45_000;
@@ -210,6 +211,7 @@ pub(crate) fn has_spread(view: &View) -> bool {
         .filter(|entry| entry.trouble.is_some());
 
     view.current.verdict == Verdict::Outage
-        && AddressSplit::of(&view.current.evidence)
+        && Explanations::read(&view.current.evidence)
+            .addresses
             .is_some_and(|split| failing.any(|entry| split.working.contains(&entry.address)))
 }

@@ -8,18 +8,9 @@ use model::verdict::Verdict;
 use super::majority::is_most;
 use super::singled_out::MIN_OVERLAP;
 use crate::excuse::Canaries;
+use crate::transition::explanation_list::Explanations;
 use crate::transition::lateness::{is_late, is_past_outage};
 use crate::{Evidence, Ms, Seen, Transition};
-
-/// The released evidence has no field for these agents, so its explanations list them with this prefix.
-const REACHED_BY: &str = "reached_by:";
-
-/// Returns the agents whose late results show that the monitor's latest outage was a fault of only
-/// some places. Only one transition after that outage has them.
-pub fn late_successes(evidence: &Evidence) -> impl Iterator<Item = &str> {
-    let entries = evidence.explanations.iter();
-    entries.filter_map(|entry| entry.strip_prefix(REACHED_BY))
-}
 
 /// The latest outage, while agents that had no part in it may still deliver their results.
 #[derive(Debug, Default)]
@@ -119,7 +110,8 @@ impl Disproof {
         }
 
         // Readers apply a disproof to the latest outage that they know.
-        let is_over = late_successes(evidence).next().is_some() || is_past_outage(change);
+        let is_disproved = !Explanations::read(evidence).reached_by.is_empty();
+        let is_over = is_disproved || is_past_outage(change);
         self.0.take_if(|outage| is_over || outage.absent.is_empty());
     }
 
@@ -175,13 +167,13 @@ impl Disproof {
         verdict != Verdict::Outage && self.is_complete()
     }
 
-    pub(crate) fn annotate(&self, change: &mut Transition) {
-        if let Some(outage) = &self.0
-            && self.is_due(change.verdict)
-        {
-            // Other readers expect the measurements at the end.
-            let entries = outage.served().map(|agent| format!("{REACHED_BY}{agent}"));
-            change.evidence.explanations.splice(..0, entries);
+    /// Returns the agents that a transition to this verdict must report as successful.
+    pub(crate) fn reached_by(&self, verdict: Verdict) -> Vec<String> {
+        match &self.0 {
+            Some(outage) if self.is_due(verdict) => {
+                Vec::from_iter(outage.served().map(ToString::to_string))
+            }
+            Some(_) | None => Vec::new(),
         }
     }
 }

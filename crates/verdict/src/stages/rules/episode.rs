@@ -9,14 +9,6 @@ use crate::stages::evidence::Observations;
 use crate::stages::view::View;
 use crate::{Evidence, Ms, Seen, Transition};
 
-const EDITED: &str = "monitor:edited";
-
-/// Returns whether the fault before a transition ended with an edit of the monitor.
-#[must_use]
-pub fn follows_edit(evidence: &Evidence) -> bool {
-    evidence.explanations.iter().any(|it| it == EDITED)
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Episode {
     /// The errors since some time in maintenance, if no other result has come between them.
@@ -70,18 +62,20 @@ impl Episode {
         }
     }
 
-    pub(crate) fn annotate(&self, change: &mut Transition) {
-        let evidence = &mut change.evidence;
+    /// Extends the evidence's span by the failures that maintenance has hidden.
+    pub(crate) fn extend_span(&self, evidence: &mut Evidence) {
         let latest = evidence.failing.iter().map(|it| it.began).max();
         if let Some((run, latest)) = self.hidden.as_ref().zip(latest)
             && run.level == evidence.level
         {
             evidence.span_ms = evidence.span_ms.max(latest.saturating_sub(run.since));
         }
+    }
+
+    /// Returns whether the fault before a transition ended with an edit of the monitor.
+    pub(crate) fn follows_edit(&self, change: &Transition) -> bool {
         let is_repaired = Cause::of(change.reason.as_deref()) == Some(Cause::Recovered);
-        if self.is_edited && (implies_success(change.verdict) || is_repaired) {
-            evidence.explanations.insert(0, EDITED.to_owned());
-        }
+        self.is_edited && (implies_success(change.verdict) || is_repaired)
     }
 
     pub(crate) fn handle_transition(&mut self, change: &Transition) {

@@ -5,19 +5,12 @@ use model::{Outcome, Reason};
 
 use crate::current::implies_success;
 use crate::stages::view::View;
+use crate::transition::explanation_list::Explanations;
 use crate::types::MAX_PAUSE;
-use crate::{Evidence, Ms, Seen, Transition};
+use crate::{Ms, Seen, Transition};
 
-/// The released evidence has no field for this fact, so its explanations list it.
-const LASTING: &str = "limit:lasting";
 /// How long a limit must outlast its stated wait. Agents probe again in that time.
 const MARGIN: Ms = 60_000;
-
-/// Returns whether a rate limit after an outage has lasted without a failure.
-#[must_use]
-pub fn is_lasting_limit(evidence: &Evidence) -> bool {
-    evidence.explanations.iter().any(|entry| entry == LASTING)
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct LastingLimit {
@@ -93,7 +86,7 @@ impl LastingLimit {
         }
     }
 
-    fn has_lasted(&self, view: &View, verdict: Verdict) -> bool {
+    pub(crate) fn has_lasted(&self, view: &View, verdict: Verdict) -> bool {
         let may_end_outage = verdict == Verdict::RateLimited
             && view.unrecovered.is_some()
             && self.history == History::Limited;
@@ -111,12 +104,7 @@ impl LastingLimit {
 
     /// Returns whether a verdict needs a transition, because its limit has now lasted.
     pub(crate) fn is_due(&self, view: &View, verdict: Verdict) -> bool {
-        self.has_lasted(view, verdict) && !is_lasting_limit(&view.current.evidence)
-    }
-
-    pub(crate) fn annotate(&self, view: &View, change: &mut Transition) {
-        if self.has_lasted(view, change.verdict) {
-            change.evidence.explanations.insert(0, LASTING.to_owned());
-        }
+        self.has_lasted(view, verdict)
+            && !Explanations::read(&view.current.evidence).is_lasting_limit
     }
 }

@@ -12,13 +12,14 @@ use crate::stages::rules::share::failing_share;
 use crate::stages::rules::{Memory, Proposal, degraded, path};
 use crate::stages::view::{Tally, View, tally};
 use crate::stages::witnesses::singled_out::first_error;
-use crate::transition::{Abstains, Said, sentence_with_share};
+use crate::transition::explanation_list::Explanations;
+use crate::transition::{Abstains, Said, Share, sentence_with_share};
 use crate::witness::fault_place::Sides;
 use crate::witness::{Domain, Set, told};
 use crate::{Evidence, Transition, Witness};
 
-/// Explains a transition, with the share of probes that fail and the latest HTTP status of its error.
-pub(super) fn explain(view: &View, change: &mut Transition) {
+/// Explains a transition, with the latest HTTP status of its error. Returns the share of probes that fail.
+pub(super) fn explain(view: &View, change: &mut Transition) -> Option<Share> {
     let mut next = CurrentVerdict::after(change);
     next.evidence.clone_from(&change.evidence);
     let share = failing_share(&next, view.policy, view.samples, view.witnesses);
@@ -27,10 +28,7 @@ pub(super) fn explain(view: &View, change: &mut Transition) {
     let latest = samples.rfind(|it| it.observation.error().is_some_and(is_cause));
     let why = sentence_with_share(&next, share.as_ref());
     change.why = model::internal::with_status(&why, latest.map(|it| it.status));
-    change
-        .evidence
-        .explanations
-        .extend(share.map(|it| it.code()));
+    share
 }
 
 /// Returns the flags of the verdict that `proposal` is about to become.
@@ -149,8 +147,8 @@ pub(super) fn reaching(view: &View, proposal: &Proposal, tally: &Tally) -> Set {
     }
 }
 
-/// Returns what a verdict adds to its explanations: measurements, or the part of the target at fault.
-pub(super) fn findings(view: &View, proposal: &Proposal, tally: &Tally) -> Option<String> {
+/// Describes a slowdown, a lossy path or a stuck rollout.
+pub(super) fn measurement(view: &View, proposal: &Proposal, tally: &Tally) -> Option<String> {
     if proposal.is_about_paths() {
         Some(path::describe(view))
     } else if proposal.reason == Some(Cause::Latency) {
@@ -158,15 +156,44 @@ pub(super) fn findings(view: &View, proposal: &Proposal, tally: &Tally) -> Optio
     } else if proposal.reason == Some(Cause::MixedRollout) {
         let behind = Rollout::of(view)?.behind.join(", ");
         Some(format!("An earlier version still runs in {behind}"))
-    } else if proposal.verdict == Verdict::Outage {
-        let level = &tally.levels[proposal.level];
-        let failing = proposal.failing | level.persistent & view.witnesses.blocked;
-        let steady = reaching(view, proposal, tally) & level.ok_steady;
-        let faults = view.panel.independent(failing);
-        Some(view.edges.explanation(failing, steady, faults)?.label())
     } else {
         None
     }
+}
+
+/// Returns the edges or instances of the target that explain an outage.
+fn target_part(view: &View, proposal: &Proposal, tally: &Tally) -> Option<String> {
+    if proposal.verdict != Verdict::Outage {
+        return None;
+    }
+
+    let level = &tally.levels[proposal.level];
+    let failing = proposal.failing | level.persistent & view.witnesses.blocked;
+    let steady = reaching(view, proposal, tally) & level.ok_steady;
+    let faults = view.panel.independent(failing);
+    Some(view.edges.explanation(failing, steady, faults)?.label())
+}
+
+/// Records what explains the evidence. `reach` are the agents that reach the target.
+fn add_explanations(
+    view: &View,
+    proposal: &Proposal,
+    tally: &Tally,
+    reach: Set,
+    evidence: &mut Evidence,
+) {
+    let covers = view.panel.explanations(proposal.failing);
+    let mut explanations = Explanations {
+        scope: told(&covers).filter(|scope| !scope.is_empty()),
+        target_part: target_part(view, proposal, tally),
+        measurement: measurement(view, proposal, tally),
+        ..Explanations::default()
+    };
+
+    if is_partial(proposal.verdict) && is_too_wide(view, &covers, reach) {
+        explanations.place = Sides::of(evidence, view.panel).label();
+    }
+    explanations.write(evidence);
 }
 
 pub(crate) fn evidence(
@@ -206,8 +233,6 @@ pub(crate) fn evidence(
             }
         });
     let name = |(_, witness): (usize, &Witness)| witness.agent.clone();
-    let explanations = view.panel.explanations(proposal.failing);
-    let explanation = told(&explanations).filter(|it| !it.is_empty());
     let mut evidence = Evidence {
         decided_by: None,
         rule: proposal.rule.label().to_owned(),
@@ -222,25 +247,19 @@ pub(crate) fn evidence(
         ok: view.panel.members(reach).map(name).collect(),
         abstaining: silent.collect(),
         span_ms: span(view, proposal.failing, level),
-        explanations: explanation
-            .into_iter()
-            .chain(findings(view, proposal, tally))
-            .collect(),
         ttl_ms: ttl,
         rhythm_ms: proposal.period,
         group: memory
             .fails_since
             .and_then(|_| view.mesh.group(&view.policy.hosting)),
+        ..Evidence::default()
     };
     if proposal.reason == Some(Cause::WitnessesSilent)
         && let Some(at) = view.witnesses.evidence_at
     {
         evidence.span_ms = view.now.saturating_sub(at.max(view.current.since));
     }
-    if is_partial(proposal.verdict) && is_too_wide(view, &explanations, reach) {
-        let place = Sides::of(&evidence, view.panel).label();
-        evidence.explanations.extend(place);
-    }
+    add_explanations(view, proposal, tally, reach, &mut evidence);
     add_singled_out(view, proposal, tally, &mut evidence);
     with_alternative_votes(view, evidence, memory)
 }
