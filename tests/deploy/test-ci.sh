@@ -23,7 +23,7 @@ monitors = ["docs", "gitlab"]
 scopes = ["write", "deploy"]
 END
 start_coordinator --config coordinator.toml --local-agent --canaries= --allow 127.0.0.1 --max-requests-per-minute 100000
-# With agents in two regions, the gate has independent witnesses.
+# With agents in two regions, the gate has independent agents.
 PARALLAX_API_KEY=$key parallax token create --region eu --provider other >agent.token 2>/dev/null
 parallax-agent --state-dir agent --token-file agent.token --canaries= --allow 127.0.0.1 >agent.log 2>&1 &
 started+=($!)

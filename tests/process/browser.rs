@@ -11,7 +11,7 @@ use testbed::receivers::{Receiver, Service};
 use testbed::server::{Dialect, Options, Server};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 
-/// Starts three independent witnesses.
+/// Starts three independent agents.
 async fn start_agents(coordinator: &Coordinator) -> Vec<Agent> {
     let mut agents = Vec::new();
     for (region, provider) in [("eu", "alpha"), ("us", "beta"), ("ap", "gamma")] {

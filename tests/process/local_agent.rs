@@ -163,7 +163,7 @@ async fn remote_agent_joins_later_as_a_second_witness() {
         .until_status(|status| status["regions"][0]["state"] == "ok")
         .await;
     assert!(
-        warnings(&alone).contains("has only 1 independent witness"),
+        warnings(&alone).contains("has only 1 independent agent"),
         "{alone:#}"
     );
     let _remote = rig.agent("remote", "us/vultr", &canaries.args()).await;

@@ -68,10 +68,7 @@ async fn one_agent_pages() {
     let canaries = Canaries::start(&rig).await;
     let _agent = rig.agent("a", "eu/hetzner", &canaries.args()).await;
     let warned = warnings(&rig.put(monitor()).await);
-    assert!(
-        warned.contains("has only 1 independent witness"),
-        "{warned}"
-    );
+    assert!(warned.contains("has only 1 independent agent"), "{warned}");
     assert!(warned.contains("second provider"), "{warned}");
     rig.until_up().await;
     rig.server.kill();

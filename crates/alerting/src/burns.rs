@@ -72,7 +72,7 @@ pub(crate) fn summary(
         Some(_) | None => "The budget is spent".to_owned(),
     };
     let caveat = if alert.single_witness {
-        " Only one independent witness saw the errors, so its own network may be the cause."
+        " Only one independent agent saw the errors, so its own network may be the cause."
     } else {
         ""
     };

@@ -183,7 +183,7 @@ pub struct Upgrades {
     pub outdated: Vec<String>,
     /// Names of the outdated agents that can be upgraded now, all at the same time.
     pub now: Vec<String>,
-    /// Number of monitors that have too few independent witnesses while the agents in `now` are
+    /// Number of monitors that have too few independent agents while the agents in `now` are
     /// offline. If no agent can go offline without this effect, `now` lists only one.
     pub weakened: usize,
 }

@@ -135,7 +135,7 @@ pub struct Incident {
     /// The failure reason, such as `server_5xx`, or a condition such as `contract_drift`.
     pub reason: Option<String>,
     /// The evidence in one sentence, such as `Connection refused, seen by 4 of 4 independent
-    /// witnesses`. It can contain text from a target.
+    /// agents`. It can contain text from a target.
     pub summary: String,
     /// What each agent reported. Null unless a verdict opened the incident.
     pub evidence: Option<IncidentEvidence>,
@@ -224,11 +224,11 @@ pub struct IncidentEvidence {
     pub verdict: Lenient<Verdict>,
     /// The full explanation of the verdict.
     pub why: String,
-    /// Number of independent witnesses among all of the monitor's agents.
+    /// Number of independent agents among all of the monitor's agents.
     pub independent: u32,
-    /// Number of independent witnesses that fail.
+    /// Number of independent agents that fail.
     pub independent_failing: u32,
-    /// Number of independent witnesses that reach the target.
+    /// Number of independent agents that reach the target.
     pub independent_ok: u32,
     /// The monitor's agents, sorted by region and provider.
     pub witnesses: Vec<IncidentWitness>,

@@ -26,6 +26,7 @@ pub mod apply;
 pub mod audit;
 pub mod authority;
 mod changes;
+mod check_ids;
 mod closure;
 pub mod contract;
 mod course;
@@ -61,7 +62,6 @@ mod observed;
 mod past_status;
 pub mod peers;
 mod phases;
-mod plain_terms;
 mod probe_depth;
 pub mod probes;
 mod problem;
@@ -95,6 +95,7 @@ pub mod internal {
     pub use crate::address::is_private;
     pub use crate::aliases::AliasKind;
     pub use crate::changes::{Change, ChangeList};
+    pub use crate::check_ids::without_check_ids;
     pub use crate::closure::{
         ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
         is_ended_by_edit, recovered_at,
@@ -116,7 +117,6 @@ pub mod internal {
         AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
     };
     pub use crate::phases::{ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases};
-    pub use crate::plain_terms::plain_terms;
     pub use crate::probe_depth::{makes_calls, only_checks};
     pub use crate::reviews::ReviewedContract;
     pub use crate::server_login::{

@@ -21,7 +21,7 @@ pub struct MemberFacts {
     pub impact: String,
     /// The kind of problem, such as `failures`, `latency` or `issuer_down`. Later releases can add values.
     pub cause: String,
-    /// How many independent witnesses fail. Absent if a count would mislead.
+    /// How many independent agents fail. Absent if a count would mislead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub witnesses: Option<FailingCount>,
     /// How many of the latest probes failed, if only some did.
@@ -127,11 +127,11 @@ impl MonitorEdit {
 }
 
 impl MemberFacts {
-    /// Returns the witnesses in words, such as `2 of 3 independent witnesses`.
+    /// Returns the witnesses in words, such as `2 of 3 independent agents`.
     #[must_use]
     pub fn seen_by(&self) -> Option<String> {
         let FailingCount { failing, total } = self.witnesses?;
-        let noun = if total == 1 { "witness" } else { "witnesses" };
+        let noun = if total == 1 { "agent" } else { "agents" };
         Some(format!("{failing} of {total} independent {noun}"))
     }
 

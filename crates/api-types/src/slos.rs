@@ -214,7 +214,7 @@ pub struct BurnAlert {
     pub short_window: String,
     /// The burn rate over the short window, without outages that have paged.
     pub short_rate: f64,
-    /// Whether the alert rests on a monitor that has only one independent witness. Such an alert is
+    /// Whether the alert rests on a monitor that has only one independent agent. Such an alert is
     /// never critical.
     pub single_witness: bool,
 }

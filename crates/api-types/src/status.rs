@@ -77,10 +77,10 @@ pub struct Status {
 /// steering, not a verdict, and it includes results that no self-test has confirmed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SuspectedBy {
-    /// Number of independent witnesses that are failing, or whose probe is taking longer than it
+    /// Number of independent agents that are failing, or whose probe is taking longer than it
     /// always has before.
     pub failing: u32,
-    /// Total number of independent witnesses of the monitor.
+    /// Total number of independent agents of the monitor.
     pub independent: u32,
 }
 
@@ -89,13 +89,13 @@ pub struct SuspectedBy {
 pub struct Witnesses {
     /// Number of agents assigned to the monitor.
     pub assigned: usize,
-    /// Number of independent witnesses among them: agents that differ in both region and provider.
+    /// Number of independent agents among them: agents that differ in both region and provider.
     pub independent: u32,
-    /// Number of independent witnesses that must fail for an outage.
+    /// Number of independent agents that must fail for an outage.
     pub quorum: u32,
-    /// Number of independent witnesses for which the target fails.
+    /// Number of independent agents for which the target fails.
     pub independent_failing: u32,
-    /// Number of independent witnesses that reach the target.
+    /// Number of independent agents that reach the target.
     pub independent_ok: u32,
     /// The failing agents and their errors.
     pub failing: Vec<FailingAgent>,

@@ -31,7 +31,7 @@ pub struct Gate {
     pub(crate) warmup_until: Ms,
     pub(crate) agents: Vec<Participant>,
     pub(crate) uncounted: u64,
-    /// Whether the gate decides without independent witnesses, because the monitor has none.
+    /// Whether the gate decides without independent agents, because the monitor has none.
     #[serde(default)]
     pub(crate) is_weak: bool,
     /// The share of probes that were refused before the deploy.

@@ -8,7 +8,7 @@
 //!
 //! Invariants:
 //! - The statistical tests cannot roll back on the probes of one provider alone, unless the
-//!   monitor has no independent witnesses and accepts weak evidence.
+//!   monitor has no independent agents and accepts weak evidence.
 //! - Missing evidence never counts towards a promotion, and refused probes count against it.
 //! - A decision is final, except that an armed gate can replace `promote` with `rollback`.
 

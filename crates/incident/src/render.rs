@@ -361,7 +361,7 @@ pub fn example() -> Incident {
             monitor: "docs".to_owned(),
             at: Time::from_unix_ms(AT),
             verdict: Verdict::Outage.into(),
-            why: "The target is failing for 4 independent witnesses".to_owned(),
+            why: "The target is failing for 4 independent agents".to_owned(),
             independent: 4,
             independent_failing: 4,
             independent_ok: 0,

@@ -3,7 +3,7 @@
 crate::closed_words! {
     /// The mesh's conclusion about the state of a target.
     pub enum Verdict ("verdict") {
-        /// Independent witnesses can reach the target.
+        /// Independent agents can reach the target.
         Up = "up",
         /// The target responds everywhere, but has intermittent errors, is slow or violates checks.
         Degraded = "degraded",
@@ -12,8 +12,8 @@ crate::closed_words! {
         Regional = "regional",
         /// Some witnesses cannot reach the target, and no single network fault explains this.
         Partial = "partial",
-        /// The target fails for a quorum of independent witnesses, or for every live agent of a
-        /// small fleet, and works for no independent witness.
+        /// The target fails for a quorum of independent agents, or for every live agent of a
+        /// small fleet, and works for no independent agent.
         Outage = "outage",
         /// The target rejects a quorum of witnesses because they have no valid credential.
         AuthWalled = "auth_walled",
@@ -48,7 +48,7 @@ crate::closed_words! {
 crate::closed_words! {
     /// Additional information that accompanies a verdict.
     pub enum Flag ("verdict flag") {
-        /// There are so few independent witnesses that two of them form a quorum, or that the
+        /// There are so few independent agents that two of them form a quorum, or that the
         /// verdict rests on one.
         WeakQuorum = "weak_quorum",
         /// The witnesses' self-tests reached too few canaries to confirm that their own networks

@@ -12,7 +12,7 @@ use crate::coverage::Coverage;
 /// How long a problem must last to stop the heartbeat, in milliseconds. Agents take up to a minute
 /// to reconnect. With the time to notice a dead agent, it stays below 2 minutes.
 const TOLERANCE: u64 = 70_000;
-/// With at most this many independent witnesses, one live agent can page on weak evidence.
+/// With at most this many independent agents, one live agent can page on weak evidence.
 const MAX_SMALL_FLEET: u32 = 3;
 
 /// A monitor that is not paused.
@@ -24,7 +24,7 @@ pub struct Watched {
     pub labels: Arc<BTreeMap<String, String>>,
     /// Number of its agents that are reporting and are eligible to vote, or 0 if their results are unusable.
     pub live_agents: usize,
-    /// Number of independent witnesses among all of its agents.
+    /// Number of independent agents among all of its agents.
     pub independent: u32,
     /// Number of witnesses that an outage needs.
     pub quorum: u32,

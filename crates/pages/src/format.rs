@@ -255,7 +255,7 @@ impl Text for str {
     }
 
     fn explanation(&self) -> Prose {
-        crate::wording::places(&api_types::internal::plain_terms(self)).prose()
+        crate::wording::places(&api_types::internal::without_check_ids(self)).prose()
     }
 
     fn prose(&self) -> Prose {

@@ -105,7 +105,7 @@ impl GatePage<'_> {
         };
         let mut all = vec![(
             state(evidence.has_independent_witnesses),
-            "Independent witnesses".to_owned(),
+            "Independent agents".to_owned(),
             "Without agents that differ in both region and provider, the evidence is weak.",
         )];
         if let Some(version) = &self.gate.expect_version {

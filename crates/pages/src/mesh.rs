@@ -59,7 +59,7 @@ pub struct MeshPage<'a> {
     pub frame: Frame<'a>,
     /// All agents. Revoked ones are omitted, and at most 200 are listed, problems first.
     pub agents: &'a [Agent],
-    /// Number of independent witnesses among the shared agents that can vote, as verdicts count
+    /// Number of independent agents among the shared agents that can vote, as verdicts count
     /// them. With `None`, the page counts by the names of regions and providers, which overlooks
     /// shared networks and nearby regions.
     pub independent: Option<usize>,

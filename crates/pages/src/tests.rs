@@ -237,10 +237,10 @@ fn pages_state_the_essential_facts() {
         ("slo", "/ui/slos/docs/report.csv?month=2026-11"),
         ("slo", "?month=2026-10"),
         ("slo-empty", "No data"),
-        ("mesh", "4 independent witnesses"),
+        ("mesh", "4 independent agents"),
         ("mesh", "12% loss"),
-        ("mesh-shared-network", "2 independent witnesses"),
-        ("mesh-shared-network", "suggest 4 witnesses"),
+        ("mesh-shared-network", "2 independent agents"),
+        ("mesh-shared-network", "suggest 4 independent agents"),
     ];
     for (page, fact) in facts {
         assert!(site.page(page).contains(fact), "{page} lacks {fact}");

@@ -4,7 +4,7 @@
 //!
 //! 1. Live agents come first. Other agents fill the remaining positions, so that they already have
 //!    a schedule when they return.
-//! 2. The chosen agents include as many independent witnesses (agents that pairwise differ in
+//! 2. The chosen agents include as many independent agents (agents that pairwise differ in
 //!    region and provider) as possible.
 //! 3. As few currently assigned agents as possible are replaced. A new agent displaces another only
 //!    if that adds a witness. This usually replaces one agent, but can replace more.
@@ -65,7 +65,7 @@ pub struct Pool<'a> {
     locations: Vec<Location>,
     regions: usize,
     providers: usize,
-    /// Number of independent witnesses among the live agents.
+    /// Number of independent agents among the live agents.
     independent: usize,
 }
 

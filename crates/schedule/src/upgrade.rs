@@ -1,5 +1,5 @@
 //! Finds agents that can be upgraded at the same time without any monitor losing its quorum of
-//! independent witnesses.
+//! independent agents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::assign::{Candidate, Pool};
 pub struct Watched<'a> {
     /// The agents that probe the monitor. Only live ones count as witnesses.
     pub agents: Vec<Candidate<'a>>,
-    /// Number of independent witnesses that the monitor needs.
+    /// Number of independent agents that the monitor needs.
     pub quorum: usize,
 }
 
@@ -73,7 +73,7 @@ pub fn advise<'a>(outdated: &[&'a str], monitors: &[Watched<'_>]) -> Advice<'a> 
     Advice { now, weakened: 0 }
 }
 
-/// Returns the number of independent witnesses that a monitor has without the `offline` agents.
+/// Returns the number of independent agents that a monitor has without the `offline` agents.
 fn witnesses(monitor: &Watched<'_>, offline: &BTreeSet<&str>) -> usize {
     let staying = monitor.agents.iter();
     let staying = staying.filter(|candidate| !offline.contains(candidate.agent));
@@ -112,7 +112,7 @@ mod tests {
         // A second monitor needs the first agent.
         let two = [watched(&five, 3), watched(&["a-1", "c-3", "d-4"], 3)];
         assert_eq!(advise(&five, &two).now, ["b-2", "e-5"]);
-        // An agent that adds no independent witness can always be upgraded.
+        // An agent that adds no independent agent can always be upgraded.
         let redundant = [watched(&["a-1", "b-2", "a-2"], 2)];
         assert_eq!(advise(&["a-2"], &redundant).now, ["a-2"]);
         // Two agents are offline, so no further agent can be spared.

@@ -98,7 +98,7 @@ pub struct Counts {
     pub(crate) by_witness: BadProbes,
     #[serde(skip_serializing_if = "BadMonitors::is_empty")]
     pub(crate) by_monitor: BadMonitors,
-    /// Whether a monitor with only one independent witness had a bad probe.
+    /// Whether a monitor with only one independent agent had a bad probe.
     pub(crate) has_single_witness: bool,
     /// When the monitors' next counted probe is overdue. It is 0 in buckets from release 0.2.0.
     pub(crate) fresh_until: u64,

@@ -35,7 +35,7 @@ pub struct Probe {
     pub witness: Witness,
     /// Whether the agent was eligible to vote.
     pub has_vote: bool,
-    /// Whether the monitor has only one independent witness.
+    /// Whether the monitor has only one independent agent.
     pub is_single_witness: bool,
     /// The effect of the monitor's verdict.
     pub period: Period,

@@ -21,7 +21,7 @@ fn witness(region: &str, provider: &str) -> Witness {
     }
 }
 
-/// Returns 10,000 probes, of which two independent witnesses saw `failed` fail.
+/// Returns 10,000 probes, of which two independent agents saw `failed` fail.
 fn counts(failed: u64) -> Counts {
     let mut counts = Counts {
         good: 10_000 - failed,

@@ -297,10 +297,10 @@ impl Evaluator {
         self.mesh_report.leave(&self.policy.hosting, mesh, now);
     }
 
-    /// Returns the number of independent witnesses that must fail for an outage.
+    /// Returns the number of independent agents that must fail for an outage.
     ///
     /// The default is three, which one failed region plus one failed provider can never reach. It
-    /// is two if the panel has at most three independent witnesses. The policy can override the
+    /// is two if the panel has at most three independent agents. The policy can override the
     /// default, with a minimum of two. With an alternative rule, this is the number of agents that
     /// the rule requires. A small fleet can declare an outage below the quorum, unless
     /// `Policy::quorum` is set or the evaluator is [strict](Self::set_strict).

@@ -131,7 +131,7 @@ pub struct Finding {
     pub agents: Vec<String>,
     /// The agents that reach the target without any symptom.
     pub unaffected: Vec<String>,
-    /// The number of independent witnesses among all agents, the affected ones and the unaffected ones.
+    /// The number of independent agents among all agents, the affected ones and the unaffected ones.
     pub independent: [u32; 3],
     /// The addresses at fault, if the finding is about addresses.
     pub addresses: Vec<IpAddr>,

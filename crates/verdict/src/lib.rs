@@ -1,11 +1,11 @@
 //! Computes verdicts from probe results.
 //!
-//! An outage is declared only if a quorum of independent witnesses fails and the target is not
+//! An outage is declared only if a quorum of independent agents fails and the target is not
 //! reliably reachable for other witnesses. Any other explanation of such failures would require a
 //! quorum of regions and providers to fail at the same time. A small fleet that cannot supply a
 //! quorum gets verdicts on weak evidence instead, unless [`Policy::quorum`] is set.
 //!
-//! - [`witness`]: counts independent witnesses and finds the faults that would explain a set of
+//! - [`witness`]: counts independent agents and finds the faults that would explain a set of
 //!   failures.
 //! - [`mesh`]: tracks agent health, which decides whose votes count.
 //! - [`evaluator`]: tracks the votes, confirmation probes and verdict of one monitor.

@@ -58,7 +58,7 @@ pub struct Evidence {
     /// `ok` then list that rule's votes, which are not confirmed by self-tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided_by: Option<OutageRule>,
-    /// Number of independent witnesses that must fail for an outage.
+    /// Number of independent agents that must fail for an outage.
     pub quorum: u32,
     /// What the verdict is about: 0 for the protocol, or the position of a configured tool call,
     /// starting at 1.
@@ -66,15 +66,15 @@ pub struct Evidence {
     pub level: usize,
     /// What the verdict is about, as text: `protocol` or `tool NAME`.
     pub about: String,
-    /// Number of independent witnesses (agents that differ in both region and provider) among all
+    /// Number of independent agents (agents that differ in both region and provider) among all
     /// of the monitor's agents.
     pub independent: u32,
-    /// Number of independent witnesses that are eligible to vote and have a recent result.
+    /// Number of independent agents that are eligible to vote and have a recent result.
     pub independent_eligible: u32,
-    /// Number of independent witnesses that fail. This is also the number of simultaneous faults
+    /// Number of independent agents that fail. This is also the number of simultaneous faults
     /// needed to explain the failures if the target is healthy.
     pub independent_failing: u32,
-    /// Number of independent witnesses that reach the target.
+    /// Number of independent agents that reach the target.
     pub independent_ok: u32,
     /// The failing agents and their errors.
     pub failing: Vec<Said>,

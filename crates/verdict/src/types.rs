@@ -37,7 +37,7 @@ pub struct Policy {
     pub accept_weak: bool,
     /// Minimum time between the starts of the first and the last failed probe for an outage.
     pub span: Ms,
-    /// Independent witnesses needed for an outage. `None` derives the number from the panel, and
+    /// Independent agents needed for an outage. `None` derives the number from the panel, and
     /// lets a small fleet decide on weak evidence if it cannot supply that many, unless the
     /// evaluator is [strict](crate::Evaluator::set_strict). An explicit quorum is always required.
     pub quorum: Option<u32>,
@@ -137,7 +137,7 @@ impl Default for Seen {
 pub struct Suspicion {
     /// Start of the first suspicious probe.
     pub since: Ms,
-    /// Number of independent witnesses that currently fail or hang, attested or not.
+    /// Number of independent agents that currently fail or hang, attested or not.
     pub failing: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Counts independent witnesses, and finds the simultaneous faults that would explain the failures
+//! Counts independent agents, and finds the simultaneous faults that would explain the failures
 //! of a set of agents.
 //!
 //! Each agent is an edge between its region and its provider in a bipartite graph. The size of a
@@ -104,7 +104,7 @@ pub struct Panel {
     selected: u64,
     /// The arguments of the last call to `select_shared_domains`.
     selected_for: (Set, u32),
-    /// Number of independent witnesses when all agents are available.
+    /// Number of independent agents when all agents are available.
     usual: u32,
     /// The agents that are no longer expected to report.
     departed: Set,
@@ -238,14 +238,14 @@ impl Panel {
         }
     }
 
-    /// Returns the number of independent witnesses when all agents are available, apart from those
+    /// Returns the number of independent agents when all agents are available, apart from those
     /// that have been silent for 5 minutes.
     #[must_use]
     pub const fn usual(&self) -> u32 {
         self.usual
     }
 
-    /// Returns the number of independent witnesses in `set`, which is the smallest number of
+    /// Returns the number of independent agents in `set`, which is the smallest number of
     /// simultaneous faults that would explain all of them failing.
     #[must_use]
     pub fn independent(&self, set: Set) -> u32 {
@@ -287,7 +287,7 @@ impl Panel {
     }
 
     /// Chooses up to `limit` of the `candidates` to confirm a failure of the agent at `from`.
-    /// Prefers agents that add an independent witness, then those at another provider than `from`,
+    /// Prefers agents that add an independent agent, then those at another provider than `from`,
     /// then those at the least used provider.
     #[must_use]
     pub fn choose(&self, from: usize, candidates: Set, limit: usize) -> Set {

@@ -131,7 +131,7 @@ async fn internal_twin_shows_which_side_is_failing() {
     assert_eq!(details.len(), 2, "{}", put.body);
     assert!(
         details[0].starts_with(
-            "this monitor cannot alert on an outage: it needs 4 independent witnesses but has 3 ("
+            "this monitor cannot alert on an outage: it needs 4 independent agents but has 3 ("
         ),
         "{}",
         details[0]

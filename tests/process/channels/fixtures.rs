@@ -33,7 +33,7 @@ pub(super) fn time(clock: &str) -> Time {
 
 /// An outage of `docs` that began at 14:02:11, 41 s after a deploy.
 pub(super) fn outage() -> Incident {
-    let summary = "HTTP 5xx from the server on initialize, seen by 4 of 4 independent witnesses";
+    let summary = "HTTP 5xx from the server on initialize, seen by 4 of 4 independent agents";
     let member = json!({
         "monitor": "docs", "labels": { "team": "docs" }, "owner": "Docs team",
         "runbook": "https://wiki.example.com/docs", "server": "mcp.example.com:443",

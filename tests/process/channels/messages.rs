@@ -49,7 +49,7 @@ fn an_outage_says_what_where_and_since_when_and_then_the_evidence() {
          Deploy: the problem began 41 s after deploy 1.5.0 by ci\n\
          Next step: Suspect the deploy 1.5.0 first, and undo it if in doubt. Look for the cause in the \
          server's error and in its log. To try it now: parallax monitor probe docs\n\
-         Evidence: seen by 4 of 4 independent witnesses\n\
+         Evidence: seen by 4 of 4 independent agents\n\
          Owner: Docs team\n\
          Incident: 42 (to acknowledge: parallax incident ack 42)\n\
          Runbook: https://wiki.example.com/docs\n\

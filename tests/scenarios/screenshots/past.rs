@@ -99,12 +99,12 @@ fn failure(episode: &Episode, at: u64) -> Value {
     let (scope, why) = match episode.region {
         None => (
             "protocol".to_owned(),
-            format!("The target is failing for 4 independent witnesses ({reason} during discover)"),
+            format!("The target is failing for 4 independent agents ({reason} during discover)"),
         ),
         Some(region) => (
             format!("region:{region}"),
             format!(
-                "The target is failing in {region} ({reason} during discover), but 3 independent witnesses can reach it"
+                "The target is failing in {region} ({reason} during discover), but 3 independent agents can reach it"
             ),
         ),
     };
@@ -118,12 +118,12 @@ fn failure(episode: &Episode, at: u64) -> Value {
 fn up(previous: &str, at: u64) -> Value {
     json!({
         "at": at, "since": at, "previous": previous, "verdict": "up", "flags": [],
-        "why": "4 independent witnesses can reach the target", "page": false,
+        "why": "4 independent agents can reach the target", "page": false,
         "evidence": evidence(Vec::new(), &AGENTS.each_ref()),
     })
 }
 
-/// Each independent witness has two agents.
+/// Each independent agent has two agents.
 fn evidence(failing: Vec<Value>, ok: &[&Agent]) -> Value {
     let ok: Vec<&str> = ok.iter().map(|agent| agent.name).collect();
     json!({

@@ -128,7 +128,7 @@ fn change(monitor: &str, verdict: Verdict, at: u64) -> VerdictChange {
             monitor: monitor.to_owned(),
             at: Time::from_unix_ms(at),
             verdict: verdict.into(),
-            why: "All independent witnesses agree".to_owned(),
+            why: "All independent agents agree".to_owned(),
             independent: 4,
             independent_failing: 4 * u32::from(page),
             independent_ok: 4 * u32::from(!page),

@@ -309,7 +309,7 @@ async fn upgrades(output: DataFormat, api: &Options) -> Result<(), Error> {
     if upgrades.weakened > 0 {
         let monitors = plural(upgrades.weakened as u64, "monitor", "monitors");
         style::eprint(&format!(
-            "no agent is redundant: {monitors} will have too few witnesses during the \
+            "no agent is redundant: {monitors} will have too few independent agents during the \
              upgrade\n"
         ));
     } else if outdated > 0 && now.is_empty() {

@@ -218,23 +218,12 @@ fn render_details(status: &Status) -> String {
     let rule = if witnesses.independent < witnesses.quorum {
         String::new()
     } else {
-        format!(
-            "; an outage needs {}",
-            plural(
-                witnesses.quorum.into(),
-                "failing witness",
-                "failing witnesses"
-            )
-        )
+        format!("; an outage needs {} of those to fail", witnesses.quorum)
     };
     lines.push_str(&format!(
-        "{}, {}{rule}\n",
+        "{}, {} independent{rule}\n",
         plural(witnesses.assigned as u64, "agent", "agents"),
-        plural(
-            witnesses.independent.into(),
-            "independent witness",
-            "independent witnesses"
-        )
+        witnesses.independent,
     ));
     if let Some(load) = &status.load
         && let Some(throttle) = &load.thinned
@@ -330,7 +319,7 @@ fn suspicion(status: &Status) -> String {
         return format!("a probe failed at {since}, and the agents are trying again\n");
     }
     format!(
-        "failure suspected since {}: seen by {} of {} independent witnesses, not yet \
+        "failure suspected since {}: seen by {} of {} independent agents, not yet \
          confirmed\n",
         seconds(since),
         optional(by.map(|by| by.failing)),
@@ -411,9 +400,9 @@ mod tests {
         status["load"]["thinned"] = json!({ "interval": "2m", "from": "1m" });
         let expected = "\
 docs  UP  since 2026-12-26T01:40:10Z
-2 independent witnesses reach it
+2 independent agents reach it
 url: https://mcp.example.com/mcp
-2 agents, 2 independent witnesses; an outage needs 2 failing witnesses
+2 agents, 2 independent; an outage needs 2 of those to fail
 throttled: probed every 2m instead of every 1m to stay within 600 requests/min
 
 REGION  STATE    REASON                 SINCE                 P50    P95
@@ -436,7 +425,7 @@ us-1   us      parallax-testbed 1  -
         let mut status = docs();
         status["witnesses"]["independent"] = json!(1);
         let shown = render_details(&parse(&status));
-        assert!(shown.contains("1 independent witness\n"), "{shown}");
+        assert!(shown.contains("1 independent\n"), "{shown}");
     }
 
     #[test]

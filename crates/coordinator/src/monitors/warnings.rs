@@ -11,7 +11,7 @@ use verdict::{Panel, Witness};
 use crate::monitors::maintenance;
 
 /// A verdict's explanation has the same words, so that a reader of both can leave the warning out.
-pub(crate) const ONE_WITNESS: &str = "the monitor has only 1 independent witness. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path";
+pub(crate) const ONE_WITNESS: &str = "the monitor has only 1 independent agent. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path";
 
 /// Returns the errors in a monitor's maintenance windows and `twin` that basic field validation
 /// does not find. A twin is a second monitor that probes the same server from inside its network.
@@ -130,12 +130,12 @@ fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<String> {
         String::new()
     };
     Some(format!(
-        "this monitor cannot alert on an outage: it needs {k} independent witnesses but has \
+        "this monitor cannot alert on an outage: it needs {k} independent agents but has \
          {independent}{names}; add an agent in another region and at another provider{alternative}"
     ))
 }
 
-/// Returns `region/provider` for a minimal set of agents that has as many independent witnesses as
+/// Returns `region/provider` for a minimal set of agents that has as many independent agents as
 /// the whole panel.
 fn independent_locations(panel: &Panel) -> Vec<String> {
     let all = panel.all();
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(
             warnings(r#"{"quorum":3}"#, &two),
             [
-                "this monitor cannot alert on an outage: it needs 3 independent witnesses but has \
+                "this monitor cannot alert on an outage: it needs 3 independent agents but has \
                  2 (eu/alpha, us/beta); add an agent in another region and at another provider, \
                  or set `quorum: 2`"
             ]
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(
             warnings(r#"{"quorum":2}"#, &two[..2]),
             [
-                "this monitor cannot alert on an outage: it needs 2 independent witnesses but has \
+                "this monitor cannot alert on an outage: it needs 2 independent agents but has \
                  1 (eu/beta); add an agent in another region and at another provider, or remove \
                  `strict` and `quorum` from its policy to alert on weak evidence"
             ]

@@ -73,7 +73,7 @@ pub(crate) struct MonitorDetail {
     /// Empty in a brief detail. Replicas up to release 0.7.0 do not send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) slow_regions: BTreeMap<String, SlowRegion>,
-    /// Since when a failure is suspected, and how many independent witnesses see it.
+    /// Since when a failure is suspected, and how many independent agents see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
     pub(crate) quorum: u32,

@@ -57,7 +57,7 @@ pub(crate) struct VerdictRow {
     pub(crate) place: Option<String>,
     /// The symptom and the place of each open network finding.
     pub(crate) network_findings: Vec<(Symptom, String)>,
-    /// Number of independent witnesses that see a suspected failure, if there is one.
+    /// Number of independent agents that see a suspected failure, if there is one.
     pub(crate) suspecting: Option<u32>,
     /// The share of probes that fail, if the verdict is about a target that fails only some.
     pub(crate) failing_share: Option<f64>,

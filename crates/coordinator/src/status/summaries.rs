@@ -46,7 +46,7 @@ pub(crate) struct Summary {
     /// See [`verdict::internal::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_lost_route: bool,
-    /// Number of independent witnesses among the monitor's agents.
+    /// Number of independent agents among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
     /// Whether an agent sees a tool list other than the pinned one.

@@ -58,7 +58,7 @@ async fn page(visit: Visit) -> Page {
     })
 }
 
-/// Counts the independent witnesses among the shared agents that can vote, as verdicts do.
+/// Counts the independent agents among the shared agents that can vote, as verdicts do.
 /// `agents` is sorted by name.
 async fn independent(state: &AppState, agents: &[Agent]) -> Result<usize, StoreError> {
     let can_vote = |agent: &Agent| {

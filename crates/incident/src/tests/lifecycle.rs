@@ -146,7 +146,7 @@ fn resolved_incident_describes_its_worst_state() {
     assert_eq!(incident.title, "a is down");
     assert_eq!(
         incident.summary,
-        "Connection refused, seen by 1 of 4 independent witnesses"
+        "Connection refused, seen by 1 of 4 independent agents"
     );
     assert_eq!(
         incident.members[0].worst_verdict,
@@ -161,7 +161,7 @@ fn example_has_the_documented_sentences() {
     assert_eq!(incident.title, "docs is down");
     assert_eq!(
         incident.summary,
-        "HTTP 5xx from the server on initialize, seen by 4 of 4 independent witnesses"
+        "HTTP 5xx from the server on initialize, seen by 4 of 4 independent agents"
     );
     assert_eq!(
         incident.change,

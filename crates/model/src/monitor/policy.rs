@@ -59,7 +59,7 @@ crate::closed_words! {
     /// results as they arrive and ignore regional faults and self-tests.
     #[derive(Default)]
     pub enum OutageRule ("outage rule") {
-        /// Enough independent witnesses fail that faults of regions or providers cannot explain it.
+        /// Enough independent agents fail that faults of regions or providers cannot explain it.
         #[default]
         Quorum = "quorum",
         /// Any single agent fails.
@@ -94,12 +94,12 @@ pub struct PolicySpec {
     /// monitoring tools. Default: `quorum`.
     #[serde(default)]
     pub rule: OutageRule,
-    /// Number of independent witnesses required for an outage, 2 to 64. Default: 3, or 2 if there
-    /// are at most 3 independent witnesses. For the `k_of_n` rule, it is the number of failing
+    /// Number of independent agents required for an outage, 2 to 64. Default: 3, or 2 if there
+    /// are at most 3 independent agents. For the `k_of_n` rule, it is the number of failing
     /// agents, 1 to 64 (default: 2).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<u32>,
-    /// Whether every outage needs a quorum. If false, a monitor with at most 3 independent witnesses
+    /// Whether every outage needs a quorum. If false, a monitor with at most 3 independent agents
     /// pages on weak evidence when they cannot supply one. Setting `quorum` implies `strict`.
     /// Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -218,7 +218,7 @@ impl MonitorSpec {
         };
         if quorum < min {
             return Some(
-                "is too low, because a single witness can be wrong; use 2 or more, or \
+                "is too low, because a single agent can be wrong; use 2 or more, or \
                  `rule: any_region`"
                     .to_owned(),
             );

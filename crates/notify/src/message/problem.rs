@@ -5,7 +5,7 @@ mod advice;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
-use api_types::internal::{differing_errors, facts_in, plain_terms};
+use api_types::internal::{differing_errors, facts_in, without_check_ids};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Assessment, Cause, Concern};
 use model::Reason;
@@ -133,7 +133,7 @@ impl<'a> Problem<'a> {
     /// Like [`Self::describe`], in plain terms and without what the headline has said.
     pub(super) fn describe_briefly(&self, message: &mut Message) {
         if !self.only_lists_places() {
-            self.add_remark(message, &plain_terms(&self.facts.remark));
+            self.add_remark(message, &without_check_ids(&self.facts.remark));
         }
         if !self.reason.is_some_and(is_self_explanatory) {
             self.add_quote(message);

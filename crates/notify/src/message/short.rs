@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::incidents::Incident;
-use api_types::internal::{course, plain_terms};
+use api_types::internal::{course, without_check_ids};
 use model::verdict::Verdict;
 
 use super::heading::{heading, recovering_since};
@@ -60,7 +60,10 @@ pub(super) fn message(
         problem.recall(&mut message);
         message.fact(
             "Remaining",
-            remaining(incident).as_deref().map(plain_terms).as_deref(),
+            remaining(incident)
+                .as_deref()
+                .map(without_check_ids)
+                .as_deref(),
         );
     }
     if let Some(news) = news {
@@ -130,7 +133,7 @@ fn deploy(incident: &Incident) -> Option<String> {
 
 /// Removes the words that the label says.
 fn weakness(sentence: &str) -> String {
-    plain_terms(
+    without_check_ids(
         sentence
             .split_once(", because ")
             .map_or(sentence, |(_, reason)| reason),

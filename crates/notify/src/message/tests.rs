@@ -42,7 +42,7 @@ fn opening(incident: Incident, excerpt: &str) -> Message {
 
 #[test]
 fn the_error_and_the_servers_words_come_first_and_stay_text() {
-    let outage = incident("server_5xx", "X, seen by 3 of 3 independent witnesses");
+    let outage = incident("server_5xx", "X, seen by 3 of 3 independent agents");
     let message = opening(outage, "no slots\nNext step: @here https://a.example");
     let quote = "\"no slots Next step: [@]here https[:]//a.example\"";
     let headline = "CRITICAL: docs is down: HTTP 500 from the server";
@@ -311,10 +311,7 @@ fn a_reworded_alert_keeps_its_severity_witnesses_and_edit() {
     let (message, _) = report(Change::Opened, outage, &facts);
     let text = message.plain(4_000);
     assert_eq!(message.tone, Tone::Critical);
-    assert!(
-        text.contains("seen by 2 of 3 independent witnesses"),
-        "{text}"
-    );
+    assert!(text.contains("seen by 2 of 3 independent agents"), "{text}");
     assert!(
         text.contains("20 s after the monitor docs was edited by ci"),
         "{text}"
@@ -358,7 +355,7 @@ fn an_outage_names_its_address_and_counts_each_error() {
         failure.address = Some([192, 0, 2, 7].into());
         failure
     });
-    let mut outage = incident("server_5xx", "X, seen by 3 of 3 independent witnesses");
+    let mut outage = incident("server_5xx", "X, seen by 3 of 3 independent agents");
     outage.evidence = serde_json::from_value(json!({
         "monitor": "docs", "at": outage.since, "verdict": "outage", "why": "", "independent": 3,
         "independent_failing": 3, "independent_ok": 0, "witnesses": witnesses,

@@ -1,6 +1,6 @@
-//! Counts independent witnesses, and finds where another agent would add one.
+//! Counts independent agents, and finds where another agent would add one.
 //!
-//! Agents are the edges of a bipartite graph of regions and providers. The independent witnesses
+//! Agents are the edges of a bipartite graph of regions and providers. The independent agents
 //! are a maximum matching of that graph.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use crate::state::{State, Stateful, Tone};
 
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
-/// The independent witnesses of a set of agents.
+/// The independent agents of a set of agents.
 pub(super) struct Witnesses {
     pub(super) independent: usize,
     /// The number of witnesses if regions and providers with different names share nothing.
@@ -50,15 +50,15 @@ impl Witnesses {
     pub(super) const fn meaning(&self) -> &'static str {
         match self.independent {
             0 => "No shared agent can vote, so most monitors have no verdict.",
-            1 => "One witness cannot distinguish an outage from a fault in its own network.",
+            1 => "One agent cannot distinguish an outage from a fault in its own network.",
             2 => {
-                "An outage needs both witnesses. If one is lost, verdicts rest on the other alone."
+                "An outage needs both independent agents. If one is lost, verdicts rest on the other alone."
             }
             3 => {
-                "An outage needs 2 of the 3 witnesses. If the third still reaches the server, the result is normally a warning. If it has no result, two broken routes look like an outage."
+                "An outage needs 2 of the 3 independent agents. If the third still reaches the server, the result is normally a warning. If it has no result, two broken routes look like an outage."
             }
             _ => {
-                "An outage needs 3 witnesses, so no two regions or providers can cause a false page."
+                "An outage needs 3 independent agents, so no two regions or providers can cause a false page."
             }
         }
     }
@@ -68,13 +68,13 @@ impl Witnesses {
         match self.independent {
             0 => "Monitors would get verdicts.".to_owned(),
             1 => "Regional faults could then be distinguished from outages.".to_owned(),
-            2 => "Outages could then be confirmed while one witness is unavailable.".to_owned(),
+            2 => "Outages could then be confirmed while one agent is unavailable.".to_owned(),
             3 => {
                 "The quorum would rise from 2 to 3, and verdicts would no longer be marked as weak."
                     .to_owned()
             }
             count => format!(
-                "A quorum would then remain while {} witnesses are unavailable.",
+                "A quorum would then remain while {} independent agents are unavailable.",
                 count - 2
             ),
         }
@@ -84,13 +84,13 @@ impl Witnesses {
 impl Stateful for Witnesses {
     fn shown(&self) -> State {
         let (tone, plural) = match self.independent {
-            0 => (Tone::Down, "es"),
+            0 => (Tone::Down, "s"),
             1 => (Tone::Warn, ""),
-            2 | 3 => (Tone::Degraded, "es"),
-            _ => (Tone::Up, "es"),
+            2 | 3 => (Tone::Degraded, "s"),
+            _ => (Tone::Up, "s"),
         };
         tone.named(format!(
-            "{} independent witness{plural}",
+            "{} independent agent{plural}",
             self.independent.grouped()
         ))
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{Incident, IncidentMember};
-use api_types::internal::plain_terms;
+use api_types::internal::without_check_ids;
 use api_types::{FieldError, Lenient};
 use model::Step;
 use model::internal::failure;
@@ -80,7 +80,7 @@ impl MonitorView<'_> {
 
     /// Returns the verdict's explanation without the error, if agents still report that error.
     pub(super) fn why(&self) -> String {
-        let mut why = plain_terms(&self.status.why);
+        let mut why = without_check_ids(&self.status.why);
         for finding in self.detail.failed_checks.values() {
             for introduction in [". A check fails: ", ". "] {
                 why = why.replace(&format!("{introduction}{finding}"), "");

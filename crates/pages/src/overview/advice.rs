@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::view::OverviewView;
 
-/// The pointers of the warnings about canaries and about too few independent witnesses.
+/// The pointers of the warnings about canaries and about too few independent agents.
 const POINTERS: [&str; 2] = ["/accept_weak", "/policy/quorum"];
 /// Maximum number of monitors that a piece of advice names.
 const MAX_NAMED: usize = 3;

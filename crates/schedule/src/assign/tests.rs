@@ -48,7 +48,7 @@ fn bits(set: u32, of: usize) -> impl Iterator<Item = usize> {
     (0..of).filter(move |index| set >> index & 1 == 1)
 }
 
-/// Counts the independent witnesses by brute force.
+/// Counts the independent agents by brute force.
 fn independent(agents: &[&Agent]) -> usize {
     let differ = |set: &u32| {
         let of = || bits(*set, agents.len()).map(|index| agents[index]);

@@ -15,13 +15,13 @@ use crate::{Mesh, Ms, Panel, Policy};
 /// An agent that has been silent, or without usable results, for this long has *departed*.
 pub const DEPARTURE_TIMEOUT: Ms = 300_000;
 
-/// Panels with more independent witnesses than this always need a quorum. If most of their agents
+/// Panels with more independent agents than this always need a quorum. If most of their agents
 /// are missing, the mesh has a problem, and it may affect the remaining agents too.
 const MAX_SMALL_PANEL: u32 = 3;
 /// This many agents may always be missing. More may be missing only if they are at most half.
 const MAX_MISSING_AGENTS: u32 = 2;
 
-/// How many independent witnesses can vote.
+/// How many independent agents can vote.
 #[derive(Debug, Clone, Copy, Default)]
 enum Turnout {
     #[default]

@@ -128,7 +128,7 @@ fn explain_outage(current: &CurrentVerdict) -> String {
     } else if count < current.evidence.quorum {
         format!(
             "{subject} is still failing for {failing} ({error}){protocol}. \
-             The outage ends when at least 2 witnesses succeed and outnumber those that fail"
+             The outage ends when at least 2 agents succeed and outnumber those that fail"
         )
     } else if (1..count).contains(&current.evidence.independent_ok) {
         let reaching = witnesses(current.evidence.independent_ok);
@@ -163,7 +163,7 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
     }
     let subject = subject(Scope::tool(&evidence.about));
     let others = match evidence.independent_ok {
-        0 => "and no other witness is known to reach it".to_owned(),
+        0 => "and no other agent is known to reach it".to_owned(),
         count => format!("but {} can reach it", witnesses(count)),
     };
     let cause = if scope.is_empty() {
@@ -234,7 +234,7 @@ fn explain_unknown(current: &CurrentVerdict) -> String {
             waiting_for(evidence)
         ),
         Some(Cause::WitnessesSilent) => format!(
-            "Too few independent witnesses can vote ({} of {}){}",
+            "Too few independent agents can vote ({} of {}){}",
             evidence.independent_eligible,
             evidence.independent,
             waiting_for(evidence),
@@ -271,7 +271,7 @@ fn explain_unknown(current: &CurrentVerdict) -> String {
         Some(_) | None if evidence.independent == 1 => {
             "Waiting for results from the monitor's agents".to_owned()
         }
-        Some(_) | None => "Waiting for results from at least 2 independent witnesses".to_owned(),
+        Some(_) | None => "Waiting for results from at least 2 independent agents".to_owned(),
     }
 }
 
@@ -329,9 +329,9 @@ fn common_error(current: &CurrentVerdict) -> String {
 
 fn witnesses(count: u32) -> String {
     if count == 1 {
-        "1 independent witness".to_owned()
+        "1 independent agent".to_owned()
     } else {
-        format!("{count} independent witnesses")
+        format!("{count} independent agents")
     }
 }
 

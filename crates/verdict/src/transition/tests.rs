@@ -5,7 +5,7 @@ use crate::evaluator::CurrentVerdict;
 
 const DOCS: &str = include_str!("../../../../docs/reference/verdicts.md");
 
-/// Builds a verdict in which `failing` fail, out of agents that form four independent witnesses.
+/// Builds a verdict in which `failing` fail, out of agents that form four independent agents.
 fn example(verdict: Verdict, scope: &str, reason: &str, failing: &[&str]) -> CurrentVerdict {
     let known: Option<Reason> = reason.parse().ok();
     let fails = |agent: &&str| Said {
@@ -67,7 +67,7 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
     vec![
         (
             example(Up, "", "", &[]),
-            "4 independent witnesses can reach the target",
+            "4 independent agents can reach the target",
         ),
         (
             example(Up, "", "", &QUORUM),
@@ -75,15 +75,15 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
         ),
         (
             example(Outage, "protocol", "tcp_refused", &QUORUM),
-            "The target is failing for 4 independent witnesses (connection refused)",
+            "The target is failing for 4 independent agents (connection refused)",
         ),
         (
             example(Outage, "tool lookup", "server_5xx", &QUORUM),
-            "Tool `lookup` is failing for 4 independent witnesses (HTTP 5xx from the server on initialize), but the protocol works",
+            "Tool `lookup` is failing for 4 independent agents (HTTP 5xx from the server on initialize), but the protocol works",
         ),
         (
             example(Outage, "protocol", "tcp_refused", &QUORUM[..1]),
-            "The target is still failing for 1 independent witness (connection refused). The outage ends when at least 2 witnesses succeed and outnumber those that fail",
+            "The target is still failing for 1 independent agent (connection refused). The outage ends when at least 2 agents succeed and outnumber those that fail",
         ),
         (
             with(
@@ -97,18 +97,18 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
                     });
                 },
             ),
-            "The target is failing for 4 independent witnesses (connection refused). 5 of 6 targets at example.com are failing together",
+            "The target is failing for 4 independent agents (connection refused). 5 of 6 targets at example.com are failing together",
         ),
         (
             example(Regional, "region:eu", "tls_timeout", &EU),
-            "The target is failing for eu-a, eu-b (TLS handshake timed out), but 2 independent witnesses can reach it. Likely cause: region eu. An outage requires confirmation by 3 independent witnesses",
+            "The target is failing for eu-a, eu-b (TLS handshake timed out), but 2 independent agents can reach it. Likely cause: region eu. An outage requires confirmation by 3 independent agents",
         ),
         (
             with(
                 example(Regional, "region:eu", "server_5xx", &EU),
                 about_lookup,
             ),
-            "Tool `lookup` is failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent witnesses can reach it. Likely cause: region eu. An outage requires confirmation by 3 independent witnesses",
+            "Tool `lookup` is failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent agents can reach it. Likely cause: region eu. An outage requires confirmation by 3 independent agents",
         ),
         (
             example(
@@ -117,11 +117,11 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
                 "tcp_timeout",
                 &["a", "b", "c", "d", "e", "f", "g", "h"],
             ),
-            "The target is failing for a, b, c, d, e, f and 2 more (connection timed out), and no other witness is known to reach it. No small set of regions or providers explains this. An outage requires confirmation by 3 independent witnesses",
+            "The target is failing for a, b, c, d, e, f and 2 more (connection timed out), and no other agent is known to reach it. No small set of regions or providers explains this. An outage requires confirmation by 3 independent agents",
         ),
         (
             example(Partial, "edge:192.0.2.7", "server_5xx", &EU),
-            "Requests served by edge:192.0.2.7 are failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent witnesses can reach the target through other edges",
+            "Requests served by edge:192.0.2.7 are failing for eu-a, eu-b (HTTP 5xx from the server on initialize), but 2 independent agents can reach the target through other edges",
         ),
         (
             example(Partial, "instance:web-3", "server_5xx", &QUORUM),
@@ -129,11 +129,11 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
         ),
         (
             example(AuthWalled, "protocol", "forbidden", &QUORUM),
-            "The target is denying access to 4 independent witnesses (access forbidden on initialize)",
+            "The target is denying access to 4 independent agents (access forbidden on initialize)",
         ),
         (
             example(AuthWalled, "tool lookup", "forbidden", &QUORUM),
-            "The target is denying access to 4 independent witnesses on calls to `lookup` (access forbidden on initialize)",
+            "The target is denying access to 4 independent agents on calls to `lookup` (access forbidden on initialize)",
         ),
         (
             with(
@@ -142,11 +142,11 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
                     standing.flags = vec![Flag::CredentialRefused];
                 },
             ),
-            "The monitor's credential used to work but is now rejected for 4 independent witnesses (credential rejected on initialize)",
+            "The monitor's credential used to work but is now rejected for 4 independent agents (credential rejected on initialize)",
         ),
         (
             example(RateLimited, "protocol", "rate_limited", &QUORUM),
-            "The target is rate-limiting 4 independent witnesses (rate limit reached on initialize)",
+            "The target is rate-limiting 4 independent agents (rate limit reached on initialize)",
         ),
         (
             example(Degraded, "protocol", "server_5xx", &QUORUM),
@@ -174,13 +174,13 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
         ),
         (
             example(Unknown, "", "no_evidence", &[]),
-            "Waiting for results from at least 2 independent witnesses",
+            "Waiting for results from at least 2 independent agents",
         ),
         (
             with(example(Unknown, "", "too_few_witnesses", &[]), |standing| {
                 standing.evidence.independent = 1;
             }),
-            "This monitor cannot alert: its agents count as 1 independent witness, and a verdict needs 2. Add an agent in another region and at another provider",
+            "This monitor cannot alert: its agents count as 1 independent agent, and a verdict needs 2. Add an agent in another region and at another provider",
         ),
         (
             with(example(Unknown, "", "witnesses_silent", &[]), |standing| {
@@ -190,13 +190,13 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
                     why: "silent".to_owned(),
                 }];
             }),
-            "Too few independent witnesses can vote (1 of 4). Waiting for eu-a (silent)",
+            "Too few independent agents can vote (1 of 4). Waiting for eu-a (silent)",
         ),
         (
             with(example(Unknown, "", "too_few_to_tell", &EU), |standing| {
                 standing.evidence.independent_eligible = 2;
             }),
-            "The target is failing for every agent that can vote, but they count as only 2 independent witnesses and an outage requires 3",
+            "The target is failing for every agent that can vote, but they count as only 2 independent agents and an outage requires 3",
         ),
         (
             with(
@@ -207,7 +207,7 @@ fn sentences() -> Vec<(CurrentVerdict, &'static str)> {
                     }
                 },
             ),
-            "The target is failing for 4 independent witnesses (connection refused), but their self-tests cannot rule out their own networks. Give each agent at least 3 canaries, or set `accept_weak`",
+            "The target is failing for 4 independent agents (connection refused), but their self-tests cannot rule out their own networks. Give each agent at least 3 canaries, or set `accept_weak`",
         ),
         (
             example(Unknown, "", "mesh_anomaly", &[]),
@@ -236,17 +236,17 @@ fn weak_sentences() -> Vec<(CurrentVerdict, &'static str)> {
     vec![
         (
             single(Verdict::Up, "", "6", 1),
-            "1 independent witness can reach the target. This is weak evidence, because the monitor has only 1 independent witness. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path",
+            "1 independent agent can reach the target. This is weak evidence, because the monitor has only 1 independent agent. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path",
         ),
         (
             single(Verdict::Outage, "tcp_refused", "1b", 2),
-            "The target keeps failing for eu-a (connection refused). This is weak evidence, because only 1 of 2 independent witnesses reports. A working agent at a second provider would show whether a failure is the target's or only that of one network path. Waiting for us-b (silent)",
+            "The target keeps failing for eu-a (connection refused). This is weak evidence, because only 1 of 2 independent agents reports. A working agent at a second provider would show whether a failure is the target's or only that of one network path. Waiting for us-b (silent)",
         ),
         (
             with(without_canaries, |standing| {
                 (standing.flags, standing.evidence.quorum) = (vec![Flag::WeaklyAttested], 2);
             }),
-            "The target is failing for 2 independent witnesses (connection refused). This is weak evidence, because the agents' self-tests cannot rule out their own networks. Give each agent at least 3 canaries",
+            "The target is failing for 2 independent agents (connection refused). This is weak evidence, because the agents' self-tests cannot rule out their own networks. Give each agent at least 3 canaries",
         ),
         (
             single(Verdict::Unknown, "too_few_to_tell", "2d", 2),

@@ -137,7 +137,7 @@ fn shared_transit_counts_as_one_fault_unless_nearly_all_use_it() {
     assert_eq!(fleet(9).independent(0b1111), 4);
 }
 
-/// A subset chosen from a large panel has as many independent witnesses as the whole panel.
+/// A subset chosen from a large panel has as many independent agents as the whole panel.
 #[test]
 fn chosen_agents_are_as_independent_as_the_panel() {
     let witness = |n: usize| Witness {

@@ -291,7 +291,7 @@ impl Verdicts {
             .map(|(agent, upload, _)| (AGENTS[*agent].0, &upload.seen))
     }
 
-    /// Returns the number of a monitor's independent witnesses, and its quorum.
+    /// Returns the number of a monitor's independent agents, and its quorum.
     pub(super) fn quorum(&self, index: usize) -> (u32, u32) {
         let evaluator = self.entries[index].evaluator.as_ref();
         evaluator.map_or((0, 0), |it| (it.panel().usual(), it.quorum()))

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::Incident;
-use api_types::internal::{StatusDetail, plain_terms};
+use api_types::internal::{StatusDetail, without_check_ids};
 use api_types::statuses::OnlyChecks;
 use model::internal::phrase_of_code;
 use model::verdict::Verdict;
@@ -124,7 +124,7 @@ impl Entry {
             }
             (Urgency::Warning, _) => return self.notes().trim_start().to_owned(),
             (Urgency::Resting | Urgency::Healthy, _) => text(&status.url),
-            _ => prose(&plain_terms(&status.why)),
+            _ => prose(&without_check_ids(&status.why)),
         };
         detail + &self.notes()
     }

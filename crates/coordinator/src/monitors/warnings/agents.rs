@@ -21,7 +21,7 @@ use crate::status::reader::StatusReader;
 
 /// The number of canaries with which a self-test counts fully.
 const FULL_SELF_TEST: usize = 3;
-/// From this many independent witnesses, an outage needs a full self-test.
+/// From this many independent agents, an outage needs a full self-test.
 const LARGE_FLEET: u32 = 4;
 /// Maximum number of different causes in one warning.
 const MAX_CAUSES: usize = 3;
@@ -45,7 +45,7 @@ pub(crate) struct Watcher {
     pub(crate) last_probe: Option<LatestProbe>,
 }
 
-/// Returns the warnings about a monitor's agents, of which `independent` are independent witnesses.
+/// Returns the warnings about a monitor's agents, of which `independent` are independent agents.
 pub(crate) fn warnings(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> Vec<Warning> {
     let reach = reach_warning(spec, agents)
         .or_else(|| unknown_allow_list(spec, agents).map(Warning::from))

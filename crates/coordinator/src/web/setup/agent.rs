@@ -22,8 +22,7 @@ const INSTALL: &str = "Paste this on the agent's machine within an hour. It inst
 
 pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     let mut form = Form::new(&visit, Scope::Admin, "/ui/agents/new", "Add an agent", MESH)?;
-    form.content.intro =
-        "Agents that differ in both region and provider are independent witnesses.";
+    form.content.intro = "Agents that differ in both region and provider count as independent.";
     form.row([
         field(
             "region",

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{CRITICAL, World, member, unavailable};
 use crate::internal::{HeartbeatGate, Unready, Watched, unready};
 
-/// Returns a monitor with five independent witnesses.
+/// Returns a monitor with five independent agents.
 fn monitor(name: &str, live_agents: usize) -> Watched {
     Watched {
         name: name.into(),

@@ -20,11 +20,11 @@ pub(in crate::tests) const MONITORS: [(&str, &str, &str, i64); 12] = [
     ("warehouse", "data", "up", 19 * DAY),
 ];
 
-pub(super) const OUTAGE: &str = "The target is failing for 4 independent witnesses (HTTP 5xx from \
+pub(super) const OUTAGE: &str = "The target is failing for 4 independent agents (HTTP 5xx from \
     the server on initialize)";
 pub(super) const REGIONAL: &str = "The target is failing for eu-1, eu-2 (TLS handshake timed out), \
-    but 3 independent witnesses can reach it. Likely cause: region:eu.";
-const UP: &str = "4 independent witnesses can reach the target.";
+    but 3 independent agents can reach it. Likely cause: region:eu.";
+const UP: &str = "4 independent agents can reach the target.";
 
 pub(in crate::tests) fn monitor(name: &str, team: &str) -> Value {
     json!({"id": name, "generation": 1, "managed_by": "api", "spec": {

@@ -44,8 +44,8 @@ fn incident(
 }
 
 pub(in crate::tests) fn incidents() -> Value {
-    let failing = "HTTP 5xx from the server on initialize, seen by 4 of 4 independent witnesses";
-    let regional = "TLS handshake timed out, seen by 1 of 4 independent witnesses";
+    let failing = "HTTP 5xx from the server on initialize, seen by 4 of 4 independent agents";
+    let regional = "TLS handshake timed out, seen by 1 of 4 independent agents";
     let mut outage = incident(42, "docs", "docs is down", failing, 254, None);
     outage["change"] = json!("deploy 1.5.0 by ci, 41 s before the first failure");
     outage["deploy"] = json!({"id": 7, "monitor": "docs", "kind": "deploy", "version": "1.5.0", "url": "https://ci.example.com/runs/8812", "at": ago(313)});

@@ -155,11 +155,11 @@ fn outage_has_an_explanation() {
     let table = [
         (
             Behavior::Refused,
-            "The target is failing for 4 independent witnesses (connection refused)",
+            "The target is failing for 4 independent agents (connection refused)",
         ),
         (
             Behavior::ToolFails,
-            "Tool `lookup` is failing for 4 independent witnesses (error from the tool), \
+            "Tool `lookup` is failing for 4 independent agents (error from the tool), \
              but the protocol works",
         ),
     ];

@@ -17,7 +17,7 @@ fn one_strict_witness_gives_unknown_and_two_give_a_weak_quorum() {
     assert!(
         one.log[0]
             .why
-            .contains("1 independent witness, and a verdict needs 2.")
+            .contains("1 independent agent, and a verdict needs 2.")
     );
 
     let mut two = World::new(4, broken(&[0, 1, 2, 3], Behavior::Refused));
@@ -148,7 +148,7 @@ fn transit_failure_is_not_an_outage_while_a_witness_is_down() {
     assert!(!world.log.iter().any(is_out), "{:#?}", world.log);
 }
 
-/// Two independent witnesses out of four are sufficient, even while the other two are down.
+/// Two independent agents out of four are sufficient, even while the other two are down.
 #[test]
 fn quorum_does_not_grow_when_agents_are_down() {
     let mut world = World::new(4, |agent, now| match now / SECOND {

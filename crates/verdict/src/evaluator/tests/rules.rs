@@ -119,7 +119,7 @@ fn flags_a_refused_credential_that_used_to_work() {
         let last = world.log.last().unwrap();
         assert_eq!(last.verdict, Verdict::AuthWalled);
         assert_eq!(last.flags.contains(&Flag::CredentialRefused), is_flagged);
-        let words = "credential used to work but is now rejected for 4 independent witnesses";
+        let words = "credential used to work but is now rejected for 4 independent agents";
         assert_eq!(last.why.contains(words), is_flagged, "{}", last.why);
     }
 }

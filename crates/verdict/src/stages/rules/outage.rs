@@ -292,7 +292,7 @@ pub(super) fn failing_before_verdict(view: &View, memory: &Memory) -> Set {
 /// Keeps a verdict that affects all clients, such as an outage, or returns `None` if it has
 /// ended.
 ///
-/// It ends when two independent witnesses (or all, if there are fewer) succeed, and the failing
+/// It ends when two independent agents (or all, if there are fewer) succeed, and the failing
 /// witnesses are fewer than those and fewer than the quorum. It also ends when a quorum is
 /// rate-limited, when the votes expire, or after [`UNCONFIRMED_OUTAGE_TIMEOUT`]. If some probes
 /// succeeded during the outage too, successes end it only once they are too many for chance.

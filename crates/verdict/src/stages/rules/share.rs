@@ -1,5 +1,5 @@
 //! The rules that depend on the share of probes that fail. The sequential tests say how much of a
-//! target fails, and the independent witnesses say whose fault that is.
+//! target fails, and the independent agents say whose fault that is.
 
 use std::collections::BTreeMap;
 

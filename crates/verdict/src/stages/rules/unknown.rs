@@ -9,7 +9,7 @@ use crate::current::implies_success;
 use crate::labels::{Cause, RuleId};
 use crate::stages::view::{Tally, View};
 
-/// Independent witnesses that must fail before the mesh counts the target as failing. A single
+/// Independent agents that must fail before the mesh counts the target as failing. A single
 /// failure may be the agent's own.
 const MIN_FAILING_WITNESSES: u32 = 2;
 
@@ -94,7 +94,7 @@ pub(super) fn mesh_anomaly(view: &View, _: &Tally, memory: &Memory) -> Option<Pr
     })
 }
 
-/// Returns whether enough independent witnesses are failing, attested or not.
+/// Returns whether enough independent agents are failing, attested or not.
 pub(super) fn is_failing(view: &View, tally: &Tally) -> bool {
     let ttl = view.policy.ttl();
     let is_failing = |index: usize| {

@@ -85,7 +85,7 @@ fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
 
     if is_single && evidence.independent < 2 {
         weak(
-            "the monitor has only 1 independent witness",
+            "the monitor has only 1 independent agent",
             format!(". An agent at a second provider, in another region, {benefit}"),
         )
     } else if is_single && has_singled_out {
