@@ -36,7 +36,7 @@ route:
 inhibit_rules:
   # An outage suppresses less severe alerts for the same monitor.
   - source_matchers: [alertname = ParallaxOutage]
-    target_matchers: ["alertname =~ 'Parallax(Partial|Regional|Degraded|RegionFailing|AuthWalled|RateLimited|Unknown|ErrorBudgetBurns.+)'"]
+    target_matchers: ["alertname =~ 'Parallax(Partial|Regional|Degraded|RegionFailing|AuthWalled|RateLimited|Unknown|OpenWarning|ErrorBudgetBurns.+)'"]
     equal: [job, monitor]
   - source_matchers: ["alertname =~ 'Parallax(Partial|Regional)'"]
     target_matchers: ["alertname =~ 'Parallax(Degraded|RegionFailing)'"]
@@ -55,6 +55,16 @@ inhibit_rules:
   # A silent agent no longer reports its faults, clock offset or spool size.
   - source_matchers: [alertname = ParallaxAgentSilent]
     target_matchers: ["alertname =~ 'ParallaxAgent(WithoutVote|Clock|Spool)'"]
+    equal: [job, agent]
+  # A warning that names the cause of an agent's fault replaces the alert about its effect.
+  - source_matchers: [alertname = ParallaxOpenWarning, "reason =~ 'agent_(dns|proxy)'"]
+    target_matchers: [alertname = ParallaxAgentWithoutVote, fault = self_test]
+    equal: [job, agent]
+  - source_matchers: [alertname = ParallaxOpenWarning, reason = agent_stalls]
+    target_matchers: [alertname = ParallaxAgentWithoutVote, fault = lag]
+    equal: [job, agent]
+  - source_matchers: [alertname = ParallaxOpenWarning, reason = agent_locked]
+    target_matchers: [alertname = ParallaxAgentSilent]
     equal: [job, agent]
   # While the store rejects writes, agents buffer their results, so their spools are expected to fill.
   - source_matchers: [alertname = ParallaxStoreRefuses]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use support::http_client::send;
 use support::process::Daemon;
 use support::rig::{ALLOW, Rig};
 use support::wait;
@@ -125,6 +126,10 @@ async fn copies_of_one_identity_warn_and_restarts_do_not_at_full_size() {
         rig.get("agents").await["host_faults"],
         json!({ "eu": ["copied"] })
     );
+
+    let series = r#"parallax_open_warning{agent="eu",kind="mesh",reason="agent_copied"} 1"#;
+    let scrape = async || send(rig.http, &rig.key(), "GET", "/metrics", "").await.body;
+    wait::value(30, series, scrape, |metrics| metrics.contains(series)).await;
 }
 
 #[tokio::test]

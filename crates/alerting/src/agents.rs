@@ -6,13 +6,13 @@
 
 mod hosts;
 mod paths;
+mod subjects;
 #[cfg(test)]
 mod tests;
 mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::incidents::IncidentKind;
 use incident::internal::Engine;
 use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
@@ -70,21 +70,6 @@ impl Trouble {
         Self::Stalls,
         Self::Identity,
     ];
-
-    fn subject(self, agent: &AgentState) -> Subject {
-        let part = match self {
-            Self::Silence => "agent",
-            Self::Loss => "network",
-            Self::Dns => "resolver",
-            Self::Canaries => "canaries",
-            Self::Disk => "disk",
-            Self::Proxy => "proxy",
-            Self::Route => "route",
-            Self::Stalls => "scheduler",
-            Self::Identity => "identity",
-        };
-        Subject::new(IncidentKind::Mesh, format!("{part} {}", agent.name))
-    }
 
     /// Returns how long the fault must last to open an incident.
     const fn delay(self) -> Ms {

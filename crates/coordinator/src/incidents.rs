@@ -23,6 +23,7 @@ mod tasks;
 mod unreadable;
 mod unwatched;
 mod verdicts;
+mod warning_labels;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -43,6 +44,7 @@ pub(crate) use counts::Counts;
 pub(crate) use listing::Filter;
 pub(crate) use search::Search;
 pub(crate) use verdicts::Consumer;
+pub(crate) use warning_labels::{WarningLabels, WarningSubject};
 
 use crate::access::audit::AuditLog;
 use crate::access::audit::edits::Edits;
@@ -268,6 +270,11 @@ impl Incidents {
     /// Returns each monitor that pages, with the kind of its incident or `drill`, and its scope.
     pub(crate) fn critical_monitors(&self) -> Vec<(String, [&'static str; 2])> {
         Vec::from_iter(self.counter.lock().critical_monitors.iter().cloned())
+    }
+
+    /// Returns the distinct labels of the open warnings.
+    pub(crate) fn open_warnings(&self) -> Vec<WarningLabels> {
+        Vec::from_iter(self.counter.lock().warnings.iter().cloned())
     }
 
     /// Returns what has been concluded about a monitor's refusals.

@@ -36,6 +36,7 @@ mod slos;
 mod stream;
 mod text;
 mod verdicts;
+mod warnings;
 
 use std::sync::Arc;
 use std::time::Instant;

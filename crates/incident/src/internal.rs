@@ -10,6 +10,7 @@ pub use crate::engine::notes::RevisionError;
 pub use crate::engine::observe::Update;
 pub use crate::engine::responses::Author;
 pub use crate::engine::teams::{Team, TeamRule};
+pub use crate::open_warnings::OpenWarning;
 pub use crate::render::edit_sentence;
 pub use crate::topic::{Topic, member_name};
 pub use crate::verdicts::{member_facts, observations};

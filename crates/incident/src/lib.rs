@@ -22,6 +22,7 @@ mod legacy;
 mod local_fault;
 mod member;
 mod observation;
+mod open_warnings;
 mod perspective;
 mod record;
 mod recovery;

@@ -33,7 +33,7 @@ impl<'a> Topic<'a> {
         ))
     }
 
-    fn parse(kind: IncidentKind, name: &'a str) -> Self {
+    pub(crate) fn parse(kind: IncidentKind, name: &'a str) -> Self {
         let plain = Self::Monitor(name, Concern::plain(kind));
         let Some((prefix, monitor)) = name.split_once(' ') else {
             return plain;

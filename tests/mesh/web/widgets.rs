@@ -187,3 +187,40 @@ async fn widget_that_was_already_broken_only_warns() {
     .await;
     assert_eq!(coordinator.status("docs").await.get("widgets"), None);
 }
+
+/// Returns the series of `parallax_open_warning`, without the metric's name.
+async fn exported_warnings(coordinator: &Coordinator) -> Vec<String> {
+    let response = coordinator.call("GET", "/metrics", "").await;
+    let lines = response.body.lines();
+    let series = lines.filter_map(|line| line.strip_prefix("parallax_open_warning"));
+    series.map(str::to_owned).collect()
+}
+
+async fn until_exported(coordinator: &Coordinator, expected: &[&str]) {
+    let read = async || exported_warnings(coordinator).await;
+    wait::value(120, "the open warnings", read, |series| series == expected).await;
+}
+
+/// No channel is configured.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn warning_has_a_series_only_while_it_is_open() {
+    const SERIES: &str = r#"{monitor="docs",kind="availability",reason="widget_broken"} 1"#;
+    let coordinator = Coordinator::start_configured(|_| ()).await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    assert_eq!(exported_warnings(&coordinator).await, [""; 0]);
+
+    let site = Site::start(false).await;
+    site.monitor(&coordinator, true).await;
+    until_exported(&coordinator, &[SERIES]).await;
+    let coordinator = coordinator.stop().await.start().await;
+    until_exported(&coordinator, &[SERIES]).await;
+
+    site.monitor(&coordinator, false).await;
+    until_exported(&coordinator, &[]).await;
+    let coordinator = coordinator.stop().await.start().await;
+    until(&coordinator, "incidents/1", |incident| {
+        incident["state"] == "resolved"
+    })
+    .await;
+    assert_eq!(exported_warnings(&coordinator).await, [""; 0]);
+}

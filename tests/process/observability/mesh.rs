@@ -15,12 +15,14 @@ use super::prometheus::Prometheus;
 use super::queries::{self, DashboardQuery, MONITOR, QueryKind};
 use super::{is_installed, rules};
 
-/// Metrics that are exposed only with `--monitors-dir` or a database, which this mesh does not use.
+/// Metrics that are exposed only with `--monitors-dir` or a database, which this mesh does not use,
+/// or only while a warning is open.
 const ABSENT: &[&str] = &[
     "parallax_coordinator_monitors_dir_ok",
     "parallax_cluster_has_lease",
     "parallax_cluster_is_leader",
     "parallax_cluster_shards",
+    "parallax_open_warning",
 ];
 
 /// Queries that this mesh leaves empty, and which [`super::history`] covers.

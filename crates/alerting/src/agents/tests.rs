@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, Waker};
 
-use api_types::incidents::Incident;
+use api_types::incidents::{Incident, IncidentKind};
 use api_types::internal::HostFault;
 use incident::Observation;
 use resource::ResourceSet;

@@ -6,7 +6,9 @@ use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::internal::Engine;
 use incident::{Header, Ms};
 
-/// How often the paging subjects are listed. That reads every member, so not every commit does it.
+use super::WarningLabels;
+
+/// How often the paging subjects and the warnings are listed. That reads every member, so not every commit does it.
 const LIST_INTERVAL: Ms = 500;
 
 /// The values of the metrics.
@@ -29,6 +31,7 @@ pub(super) struct Counter {
     totals: Counts,
     /// Each paging monitor with the labels `kind` and `scope`.
     pub(super) critical_monitors: BTreeSet<(String, [&'static str; 2])>,
+    pub(super) warnings: BTreeSet<WarningLabels>,
     listed_at: Ms,
 }
 
@@ -39,6 +42,7 @@ impl Counter {
         let open = headers.filter(|header| header.resolved_at.is_none());
         self.unresolved = open.map(|h| (h.id, (h.kind, h.severity))).collect();
         self.list_critical(engine);
+        self.list_warnings(engine);
     }
 
     /// Follows the members of a committed engine. Every tick commits, so a skipped call is repeated.
@@ -46,7 +50,13 @@ impl Counter {
         if now.abs_diff(self.listed_at) >= LIST_INTERVAL {
             self.listed_at = now;
             self.list_critical(engine);
+            self.list_warnings(engine);
         }
+    }
+
+    fn list_warnings(&mut self, engine: &Engine) {
+        let warnings = engine.open_warnings().into_iter();
+        self.warnings = warnings.map(WarningLabels::from).collect();
     }
 
     fn list_critical(&mut self, engine: &Engine) {

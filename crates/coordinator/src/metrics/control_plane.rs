@@ -21,7 +21,7 @@ use crate::diagnostics::traceroute::Traceroutes;
 use crate::fleet::commands::Commands;
 use crate::fleet::connections::{AgentView, Fleet};
 use crate::fleet::peering::{Path, Peering};
-use crate::incidents::Incidents;
+use crate::incidents::{Incidents, WarningLabels};
 use crate::monitors::directory::MonitorDirectory;
 use crate::notifications::Notifier;
 use crate::scheduling::request_budget::RequestBudgets;
@@ -95,6 +95,8 @@ pub(super) struct MonitorValues {
     pub(super) objectives: BTreeMap<String, f64>,
     /// Each monitor that pages, with the kind of its incident.
     pub(super) critical: Vec<(String, [&'static str; 2])>,
+    /// The open warnings, including those about no monitor, because they share a family.
+    pub(super) warnings: Vec<WarningLabels>,
 }
 
 impl ControlPlane {
@@ -142,6 +144,7 @@ impl ControlPlane {
             values.peers = self.peering.paths(now);
             values.deploys = deploys::Values::of(&self.deploys);
             values.slos = slos::Values::of(&self.slos);
+            monitors.warnings = self.incidents.open_warnings();
             monitors.credentials = self.credentials.all(telemetry::clock::wall());
         }
         if detail == MetricsDetail::Full {
@@ -203,8 +206,14 @@ impl Page<'_> {
     pub(super) fn write_control(&self, out: &mut dyn Sink, values: &MonitorValues) -> Result {
         self.objectives(out, &values.objectives)?;
         self.critical_incidents(out, &values.critical)?;
+        self.open_warnings(out, &values.warnings)?;
         self.credentials(out, &values.credentials)?;
         self.loads(out, &values.loads)
+    }
+
+    /// Returns `true` if a monitor is exported at `level`, and is not known to be paused.
+    pub(super) fn is_active_at(&self, monitor: &str, level: MetricsDetail) -> bool {
+        self.reaches(monitor, level) && !self.verdict(monitor).is_some_and(|row| row.is_paused)
     }
 
     /// Writes a family from `values`, which may include monitors that another replica holds. Omits
@@ -220,8 +229,7 @@ impl Page<'_> {
         self.family(out, family, |out| {
             for value in values {
                 let monitor = monitor(value);
-                let is_paused = || self.verdict(monitor).is_some_and(|row| row.is_paused);
-                if self.reaches(monitor, family.level) && !is_paused() {
+                if self.is_active_at(monitor, family.level) {
                     write(out, ("monitor", monitor), value)?;
                 }
             }

@@ -101,6 +101,7 @@ pub(super) fn scrape(detail: MetricsDetail) -> anyhow::Result<Scrape> {
         critical: ["availability", "drill", "manual", "mesh", "slo"]
             .map(|kind| (DOCS.to_owned(), [kind, "protocol"]))
             .into(),
+        warnings: super::warnings::example(DOCS),
     };
     let data = DataValues {
         targets: vec![push::View {

@@ -135,6 +135,28 @@ fn critical_incident_is_exported_beyond_the_limit_and_for_another_replica() {
 }
 
 #[test]
+fn series_limit_removes_only_the_warnings_of_monitors() {
+    let warnings = |max_series, local: &str| {
+        let mut scrape = example::scrape(Standard).unwrap();
+        scrape.max_series = max_series;
+        let text = text_of(scrape, &[named(local)]);
+        let series = samples(&text).filter_map(|line| line.strip_prefix("parallax_open_warning"));
+        Vec::from_iter(series.map(str::to_owned))
+    };
+    let widget = r#"{monitor="docs",kind="availability",reason="widget_broken"} 1"#;
+    assert_eq!(warnings(1000, "docs")[0], widget);
+    // Another replica evaluates `docs`.
+    assert_eq!(warnings(1000, "a")[0], widget);
+    assert_eq!(
+        warnings(0, "docs"),
+        [
+            r#"{agent="eu-1",kind="mesh",reason="agent_route"} 1"#,
+            r#"{kind="mesh",reason="disk_space_low"} 1"#
+        ]
+    );
+}
+
+#[test]
 fn standard_is_a_subset_of_full() {
     let monitors = [named("docs")];
     let (standard, full) = (text(Standard, &monitors), text(Full, &monitors));

@@ -263,6 +263,62 @@ spec:
         for: 5m
         labels:
           severity: warning
+    - name: parallax-warnings
+      rules:
+      - alert: ParallaxOpenWarning
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-monitor?var-monitor={{
+            $labels.monitor }}
+          description: Run `parallax incident list` to find the warning, and `parallax
+            incident show` to see its cause.
+          runbook_url: https://runbooks.example.com/ParallaxOpenWarning.md
+          summary: '{{ $labels.monitor }} has a warning ({{ or $labels.reason $labels.kind
+            }})'
+        expr: |
+          max by (job, monitor, kind, reason) (
+            parallax_open_warning{kind!~"availability|expiry"}
+            or parallax_open_warning{kind="availability",reason=~"widget_broken|error_result|latency|loss|bad_address|private_address|no_ipv4|ipv[46]_broken"}
+          )
+          * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
+          unless on (job, monitor, reason) last_over_time(parallax_monitor_reason{reason!=""}[15m])
+          unless on (job, monitor, reason) (
+            parallax_open_warning{reason=~"loss|bad_address|ipv[46]_broken"}
+            and on (job, monitor) (
+              last_over_time(ALERTS{alertname=~"Parallax(Regional|Partial)",alertstate="firing"}[15m])
+              or last_over_time(ALERTS{alertname="ParallaxDegraded",alertstate="firing"}[15m])
+              unless on (job, monitor) last_over_time(parallax_monitor_reason{reason=~"checks|latency|mixed_rollout"}[30m])
+            )
+          )
+          unless on (job, monitor, reason) (
+            parallax_open_warning{reason="contract_drift"}
+            and on (job, monitor) max_over_time(parallax_schema_drift_active{class=~"breaking|security_relevant"}[15m]) == 1
+          )
+          unless on (job, monitor, kind) (
+            parallax_open_warning{kind="slo"}
+            and on (job, monitor) last_over_time(ALERTS{alertname=~"ParallaxErrorBudgetBurns.+"}[15m])
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+      - alert: ParallaxOpenWarning
+        annotations:
+          dashboard_url: https://grafana.example.com/d/parallax-agents?{{ with $labels.agent
+            }}var-agent={{ . }}{{ end }}
+          description: Run `parallax incident list` to find the warning, and `parallax
+            incident show` to see its cause.
+          runbook_url: https://runbooks.example.com/ParallaxOpenWarning.md
+          summary: '{{ with $labels.agent }}Agent {{ . }}{{ else }}Parallax{{ end }} has
+            a warning ({{ or $labels.reason $labels.kind }})'
+        expr: |
+          max by (job, agent, kind, reason) (
+            parallax_open_warning{monitor="",reason!~"silent|agent_canaries|spool_in_memory|channel_.+"}
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          scope: mesh
+          severity: warning
     - name: parallax-agents
       rules:
       - alert: ParallaxAgentSilent
