@@ -400,7 +400,7 @@ mod tests {
         status["load"]["thinned"] = json!({ "interval": "2m", "from": "1m" });
         let expected = "\
 docs  UP  since 2026-12-26T01:40:10Z
-2 independent agents reach it
+2 independent witnesses reach it
 url: https://mcp.example.com/mcp
 2 agents, 2 independent; an outage needs 2 of those to fail
 throttled: probed every 2m instead of every 1m to stay within 600 requests/min
