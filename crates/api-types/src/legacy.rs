@@ -1,7 +1,9 @@
-//! Reads facts out of the sentences of an incident that has no [`MemberFacts`]: one from release
-//! 0.5.0 or earlier, or one that has passed through a released type.
+//! Reads facts out of sentences, where an earlier release or a released type has no field for them.
+//! An incident from release 0.5.0 or earlier has no [`MemberFacts`].
 
 use crate::member_facts::{FailingCount, MemberFacts};
+use crate::status::Status;
+use crate::status_detail::Unwatched;
 
 /// Ends the `summary` of a member whose failure ended with an edit. Released clients read it, so this
 /// text must not change.
@@ -37,4 +39,27 @@ fn count_in(summary: &str) -> Option<(FailingCount, &str)> {
 fn weakness_in(why: &str) -> Option<(&str, &str)> {
     let (before, rest) = why.split_at(why.find("This is weak evidence")?);
     Some((before, rest.split(". ").next()?))
+}
+
+/// Returns the cause in a sentence about weak evidence that release 0.8.0 or earlier stored.
+#[must_use]
+pub fn weakness_cause_in(sentence: &str) -> &str {
+    sentence
+        .split_once(", because ")
+        .map_or(sentence, |(_, cause)| cause)
+}
+
+/// Starts the warning about a monitor that no agent can watch. The CLI of releases up to 0.8.0 looks
+/// for it, so this text must not change.
+pub const UNWATCHED: &str = "no agent can watch this monitor";
+
+/// Reads why no agent can watch a monitor from the status of release 0.8.0 or earlier.
+#[must_use]
+pub fn unwatched_in(status: &Status) -> Option<Unwatched> {
+    let mut warnings = status.warnings.iter();
+    let cause = warnings.find_map(|warning| warning.detail.strip_prefix(UNWATCHED))?;
+    Some(Unwatched {
+        cause: cause.trim_start_matches(": ").to_owned(),
+        is_address_blocked: cause.contains("--allow"),
+    })
 }

@@ -106,7 +106,9 @@ pub mod internal {
     pub use crate::dependents::Dependents;
     pub use crate::host_fault::HostFault;
     pub use crate::installer::{AgentNetwork, Installer, PEER_HINT};
-    pub use crate::legacy::{EDIT_NOTE, facts_in, has_edit_note};
+    pub use crate::legacy::{
+        EDIT_NOTE, UNWATCHED, facts_in, has_edit_note, unwatched_in, weakness_cause_in,
+    };
     pub use crate::local_time::{local_time, time_zone};
     pub use crate::names::{numbered, short_name};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
@@ -125,7 +127,9 @@ pub mod internal {
     };
     pub use crate::server_version::version_change;
     pub use crate::silent_agents::SilentAgents;
-    pub use crate::status_detail::{FailedProbe, FailingShare, SlowRegion, StatusDetail};
+    pub use crate::status_detail::{
+        FailedProbe, FailingShare, SlowRegion, StatusDetail, Unwatched,
+    };
     pub use crate::step_time::StepTime;
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
     pub use crate::trial::MonitorTrial;

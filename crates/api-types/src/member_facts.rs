@@ -30,6 +30,9 @@ pub struct MemberFacts {
     /// Why the evidence was weak at the verdict, in one sentence. Absent if it was not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weak_evidence: Option<String>,
+    /// The cause that `weak_evidence` states, as a clause. Absent in an incident from release 0.8.0 or earlier.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weak_evidence_cause: Option<String>,
     /// What the summary states besides the error and the witnesses.
     pub remark: String,
     /// The latest edit of the monitor in the 30 minutes before the problem, unless a probe succeeded in between.

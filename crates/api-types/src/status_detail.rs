@@ -38,6 +38,12 @@ pub struct StatusDetail {
     /// some of its probes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_share: Option<FailingShare>,
+    /// Like `why`, without an error that `failed_probes` or `failed_checks` has. Absent if that changes nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why_without_error: Option<String>,
+    /// Why no agent can watch the monitor. Absent if one can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unwatched: Option<Unwatched>,
     /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
     /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -95,6 +101,15 @@ pub struct FailingShare {
     /// The HTTP status of those failures, if it was a redirect or an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_status: Option<u16>,
+}
+
+/// Why no agent can watch a monitor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Unwatched {
+    /// The cause, with its fix.
+    pub cause: String,
+    /// Whether an address policy blocks the server. Such a policy changes only with a restart.
+    pub is_address_blocked: bool,
 }
 
 /// The duration of a probe in a slow region, for its slowest agent.

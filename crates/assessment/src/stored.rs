@@ -2,6 +2,7 @@
 
 use api_types::member_facts::{FailingCount, MemberFacts};
 use verdict::internal::Harm;
+use verdict::internal::Weakness;
 
 use crate::access::Lockout;
 use crate::impact::Impact;
@@ -93,7 +94,11 @@ impl Assessment {
         facts.probes = self
             .share
             .map(|it| FailingCount::new(it.failures, it.probes));
-        facts.weak_evidence = self.weakness.as_ref().map(|it| it.reason.clone());
+        facts.weak_evidence = self.weakness.as_ref().map(Weakness::sentence);
+        facts.weak_evidence_cause = self
+            .weakness
+            .as_ref()
+            .map(|weakness| weakness.cause.clone());
         facts.rollout.clone_from(&self.rollout);
         facts
     }

@@ -63,7 +63,7 @@ mod transitions;
 pub(crate) mod trials;
 mod trust;
 mod unknown_monitor;
-mod warnings;
+pub(crate) mod warnings;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -84,7 +84,7 @@ pub mod internal {
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;
     pub use crate::transition::address_split::AddressSplit;
-    pub use crate::transition::explanation::Weakness;
+    pub use crate::transition::explanation::{Weakness, sentence_without_error};
     pub use crate::transition::explanation_list::{Explanations, remove_share};
     pub use crate::transition::lateness::is_past_outage;
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place, transition_place};

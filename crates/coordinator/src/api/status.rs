@@ -1,23 +1,21 @@
 //! The handler that returns a monitor's current status.
 
+mod explanation;
 mod ignored;
 
-use api_types::internal::{FailingShare, StatusDetail, ToolLatency};
-use api_types::maintenance::Maintenance;
-use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Twin, Witnesses};
+use api_types::internal::{FailingShare, StatusDetail};
+use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Witnesses};
 use api_types::{Lenient, Time};
-use assessment::internal::{ahead_sentence, behind_headline};
 use axum::Json;
 use axum::extract::State;
 use model::Monitor;
 use model::internal::WidgetReport;
-use model::internal::login::ONLY_LOGIN;
-use model::monitor::{OutageRule, WarningKind};
-use model::verdict::{Flag, Verdict};
+use model::monitor::OutageRule;
+use model::verdict::Flag;
 use store::Store as _;
-use verdict::internal::{Cause, PAUSED_EXPLANATION};
-use verdict::transition::{Share, sentence_with_share};
+use verdict::transition::Share;
 
+use self::explanation::Explanation;
 use self::ignored::is_ignored;
 pub(super) use self::ignored::mark_ignored;
 use super::monitors::parse_id;
@@ -25,66 +23,8 @@ use super::problem::{Id, Problem};
 use super::warnings::{from_detail, texts};
 use super::{Shared, contract, convert};
 use crate::diagnostics::traceroute;
-use crate::monitors::maintenance;
-use crate::monitors::warnings::Warning;
 use crate::state::AppState;
 use crate::status::detail::MonitorDetail;
-
-/// Returns sentences to append if changed tools or failing checks degrade the monitor. The evaluator
-/// knows only that a check fails.
-fn failed_checks(view: &MonitorDetail) -> String {
-    if view.verdict.reason.as_deref() != Some("checks") {
-        return String::new();
-    }
-    let class = view
-        .contract
-        .as_ref()
-        .and_then(|it| it.worst())
-        .map(model::internal::class_name);
-    let change = class.map(|class| format!(". Its tool list has changed ({class})"));
-    let check = view
-        .failing_check()
-        .map(|check| format!(". {}", check.sentence()));
-    change.into_iter().chain(check).collect()
-}
-
-/// Returns sentences to append if the monitor is up although an address of its server is dead, or
-/// some clients cannot use it.
-fn probe_notes(view: &MonitorDetail) -> String {
-    /// Further notes usually describe the same fault as another agent sees it.
-    const MAX_NOTES: usize = 2;
-
-    if view.verdict.verdict != Verdict::Up {
-        return String::new();
-    }
-    let notes = view.probe_notes().into_iter().take(MAX_NOTES);
-    notes.fold(String::new(), |text, (note, agent)| {
-        format!("{text}. Note from {agent}: {note}")
-    })
-}
-
-/// Returns a sentence to append about an ended login, about a login check, or about how to get one.
-fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
-    if let Some(cause) = state.monitors.credentials.ended_login(&monitor.id) {
-        return format!(
-            ". The monitor's login has ended. {cause}. Log in again on the monitor's page, or run `parallax auth login --monitor {}`",
-            monitor.id
-        );
-    }
-
-    let is_challenged =
-        view.verdict.reason.as_deref() == Some(model::Reason::AuthRequired.as_str());
-    if state.scheduling.assignments.checks_only_login(&monitor.id) {
-        let is_serving = assessment::internal::is_serving(view.verdict.verdict);
-        if is_serving {
-            return format!(". {ONLY_LOGIN}, because the monitor has no credential");
-        }
-    } else if is_challenged && !monitor.spec.has_credential() {
-        return ". If the server is meant to need a login, set `login_check` to watch that"
-            .to_owned();
-    }
-    String::new()
-}
 
 pub(super) async fn monitor(
     State(state): Shared,
@@ -106,10 +46,13 @@ pub(super) async fn build(
 ) -> Result<StatusDetail, Problem> {
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view).await?;
     let warnings = from_detail(state, monitor, &view);
-    let mut explanation = explain_verdict(state, monitor, &view, &warnings);
-    let rollout = view.rollout();
-    explanation.why += &notes(state, monitor, &view);
+    let wall = telemetry::clock::wall();
+    let maintenance = state.monitors.maintenance.schedule.view(&monitor.id, wall);
+    let explanation = Explanation::new(state, monitor, &view, &warnings, maintenance.as_ref());
+    let (why, why_without_error) = explanation.texts(trace.as_ref());
 
+    let unwatched = explanation.unwatched.cloned();
+    let rollout = view.rollout();
     let (failed_probes, failed_checks) = (view.failed_probes(), view.failed_checks());
     let is_ignored = is_ignored(state, monitor.id.as_str(), &view.verdict);
     let current = view.verdict;
@@ -118,7 +61,6 @@ pub(super) async fn build(
     let assigned = view.witnesses.len();
     let drift = view.contract.as_ref().and_then(contract::drift);
     let flags = present_flags(current.flags, monitor, view.quorum, drift.is_some());
-    let wall = telemetry::clock::wall();
     let credentials = &state.monitors.credentials;
     let status = Status {
         monitor: monitor.id.to_string(),
@@ -129,7 +71,7 @@ pub(super) async fn build(
         paused: monitor.spec.is_paused(),
         scope: current.scope,
         reason: current.reason,
-        why: traceroute::annotate(explanation.why, trace.as_ref()),
+        why,
         since: Time::from_unix_ms(current.since),
         suspected_since: view.suspicion.map(|(since, _)| Time::from_unix_ms(since)),
         suspected_by: view.suspicion.map(|(_, failing)| SuspectedBy {
@@ -145,8 +87,8 @@ pub(super) async fn build(
         wall: credentials.auth_check(&monitor.id),
         trace,
         warnings: convert::field_errors(texts(warnings)),
-        maintenance: explanation.maintenance,
-        twin: explanation.twin,
+        maintenance,
+        twin: view.twin.map(|(twin, _)| twin),
         regions: view.regions,
     };
     let summaries = state.monitors.status.summaries();
@@ -156,6 +98,8 @@ pub(super) async fn build(
         phases: view.phases,
         p90_ms: view.p90_ms,
         failing_share: view.share.map(failing_share),
+        why_without_error,
+        unwatched,
         failed_probes,
         failed_checks,
         slow_regions: view.slow_regions,
@@ -201,59 +145,6 @@ fn widgets(state: &AppState, monitor: &str) -> Option<Box<WidgetReport>> {
     Some(Box::new(report.requiring(&options.required_clients)))
 }
 
-/// Returns the sentences that follow a verdict's explanation.
-fn notes(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
-    failed_checks(view)
-        + &slow_tools(view)
-        + &login_note(state, monitor, view)
-        + &probe_notes(view)
-        + &result_note(state, monitor)
-}
-
-/// Adds the regions that a release has missed to an explanation. They replace that of a stuck rollout.
-fn with_rollout(why: String, view: &MonitorDetail) -> String {
-    let Some(rollout) = &view.rollout() else {
-        return why;
-    };
-    let sentences = format!(
-        "The server {}. {}",
-        behind_headline(rollout),
-        ahead_sentence(rollout)
-    );
-    if Cause::of(view.verdict.reason.as_deref()) == Some(Cause::MixedRollout) {
-        sentences
-    } else {
-        format!("{why}. {sentences}")
-    }
-}
-
-/// Returns sentences to append if a degraded monitor has slow tools.
-fn slow_tools(view: &MonitorDetail) -> String {
-    match ToolLatency::describe_slow(&view.tool_latency) {
-        Some(sentences) if view.verdict.verdict == Verdict::Degraded => format!(". {sentences}"),
-        Some(_) | None => String::new(),
-    }
-}
-
-/// Describes the results that are errors, which would otherwise be hidden behind `up`.
-fn result_note(state: &AppState, monitor: &Monitor) -> String {
-    let name = monitor.id.as_str();
-    let options = state.scheduling.assignments.options.get(name);
-    let mark = if options.ignore_warnings.contains(&WarningKind::ErrorResults) {
-        " (ignored)"
-    } else {
-        ""
-    };
-
-    let errors = state.monitors.status.summaries().error_results(name);
-    Vec::from_iter(
-        errors
-            .iter()
-            .map(|error| format!(". The tool {}{mark}", error.sentence())),
-    )
-    .concat()
-}
-
 /// Adds the flags that can change without a transition.
 fn present_flags(
     mut flags: Vec<Flag>,
@@ -269,50 +160,6 @@ fn present_flags(
         flags.push(Flag::ContractDrift);
     }
     flags
-}
-
-/// The explanation of a verdict, with the maintenance period and twin that it may mention.
-struct Explanation {
-    why: String,
-    maintenance: Option<Maintenance>,
-    twin: Option<Twin>,
-}
-
-fn explain_verdict(
-    state: &AppState,
-    monitor: &Monitor,
-    detail: &MonitorDetail,
-    warnings: &[Warning],
-) -> Explanation {
-    let current = &detail.verdict;
-    let schedule = &state.monitors.maintenance.schedule;
-    let active = schedule.view(&monitor.id, telemetry::clock::wall());
-    let mut why = match &active {
-        _ if monitor.spec.is_paused() => PAUSED_EXPLANATION.to_owned(),
-        Some(active) if current.verdict == Verdict::Maintenance => maintenance::explanation(active),
-        Some(_) | None => sentence_with_share(current, detail.share.as_ref()),
-    };
-    why = model::internal::with_status(&why, detail.http_status());
-    // The engine sees only that results are missing or refused. The warning has the cause.
-    // It also keeps `up` for a while after the monitor has lost its agents.
-    let is_stale = current.verdict == Verdict::Up && detail.witnesses.is_empty();
-    if (is_stale || matches!(current.verdict, Verdict::Unknown | Verdict::AuthWalled))
-        && let Some(cause) = warnings
-            .iter()
-            .find_map(|warning| warning.unwatched_cause.as_ref())
-    {
-        why = format!("No agent can watch this monitor: {cause}");
-    }
-    why = with_rollout(why, detail);
-    let (twin, side) = detail.twin.clone().unzip();
-    if let Some(side) = side.flatten() {
-        why = format!("{why}; {side}");
-    }
-    Explanation {
-        why,
-        maintenance: active,
-        twin,
-    }
 }
 
 fn failing_share(share: Share) -> FailingShare {

@@ -8,7 +8,7 @@ use store::StoreError;
 use verdict::{Panel, Witness};
 
 use crate::monitors::warnings::agents::{self, Watcher};
-use crate::monitors::warnings::{Warning, for_spec, selection, unwatched};
+use crate::monitors::warnings::{Kind, Warning, address_blocked, for_spec, selection};
 use crate::resources::warnings::for_monitor;
 use crate::state::AppState;
 use crate::status::detail::{DetailRequest, MonitorDetail};
@@ -67,6 +67,21 @@ pub(super) async fn loads_and_warnings(
     Ok(examined.collect())
 }
 
+/// Returns the warnings about a weak fleet that a monitor has, or would have if it were saved.
+/// A response cannot show a warning's kind, because its type is released.
+pub(crate) async fn weak_fleet_warnings(
+    state: &AppState,
+    monitor: &Monitor,
+) -> Result<Vec<FieldError>, StoreError> {
+    let assigner = &state.scheduling.assigner;
+    let members = assigner.members().await?;
+    let agents = assigner.preview(monitor, &members);
+
+    let mut warnings = preview(state, monitor, agents);
+    warnings.retain(|warning| warning.kind == Kind::WeakFleet);
+    Ok(texts(warnings))
+}
+
 pub(super) fn texts(warnings: Vec<Warning>) -> Vec<FieldError> {
     warnings.into_iter().map(|warning| warning.text).collect()
 }
@@ -108,9 +123,10 @@ fn collect(
     let mut warnings = Vec::from_iter(selection::warning(spec, &members, !watchers.is_empty()));
     warnings.extend(agents::warnings(spec, watchers, independent));
 
-    let mut others = for_spec(spec, witnesses, has_twin(state, monitor));
-    others.extend(for_monitor(&state.resources.snapshot(), monitor));
-    warnings.extend(others.into_iter().map(Warning::from));
+    warnings.extend(for_spec(spec, witnesses, has_twin(state, monitor)));
+
+    let uncovered = for_monitor(&state.resources.snapshot(), monitor);
+    warnings.extend(uncovered.into_iter().map(Warning::from));
     warnings
 }
 
@@ -135,7 +151,7 @@ fn blocked_token_request(state: &AppState, monitor: &Monitor) -> Option<Warning>
     let cause = "the coordinator's address policy blocks its request for an access token; restart \
                  parallax-coordinator with `--allow` and the IP addresses of the server and of its \
                  authorization server";
-    is_blocked.then(|| unwatched("/authorization", cause))
+    is_blocked.then(|| address_blocked("/authorization", cause))
 }
 
 /// Returns whether the monitor names a twin that exists.

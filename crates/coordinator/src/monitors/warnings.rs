@@ -4,14 +4,13 @@
 pub(crate) mod agents;
 pub(crate) mod selection;
 
+use api_types::internal::{UNWATCHED, Unwatched};
 use model::monitor::{FieldError, OutageRule};
 use model::{MonitorId, MonitorSpec};
+use verdict::internal::Weakness;
 use verdict::{Panel, Witness};
 
 use crate::monitors::maintenance;
-
-/// A verdict's explanation has the same words, so that a reader of both can leave the warning out.
-pub(crate) const ONE_WITNESS: &str = "the monitor has only 1 independent agent. An agent at a second provider, in another region, would show whether a failure is the target's or only that of one network path";
 
 /// Returns the errors in a monitor's maintenance windows and `twin` that basic field validation
 /// does not find. A twin is a second monitor that probes the same server from inside its network.
@@ -32,27 +31,60 @@ const MAX_LISTED: usize = 8;
 #[derive(Debug)]
 pub(crate) struct Warning {
     pub(crate) text: FieldError,
-    /// Why no agent can watch the monitor, if the warning is about that.
-    pub(crate) unwatched_cause: Option<String>,
+    pub(crate) kind: Kind,
+}
+
+/// What a warning is about, for the readers that treat it differently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// No agent can watch the monitor.
+    Unwatched(Unwatched),
+    /// The monitor alerts, but the fleet gives weak evidence. No setting of the monitor changes that.
+    WeakFleet,
+    Other,
+}
+
+impl Warning {
+    fn new(pointer: &str, detail: String, kind: Kind) -> Self {
+        Self {
+            text: FieldError::new(pointer, detail),
+            kind,
+        }
+    }
+
+    pub(crate) const fn unwatched(&self) -> Option<&Unwatched> {
+        match &self.kind {
+            Kind::Unwatched(unwatched) => Some(unwatched),
+            Kind::WeakFleet | Kind::Other => None,
+        }
+    }
 }
 
 impl From<FieldError> for Warning {
     fn from(text: FieldError) -> Self {
         Self {
             text,
-            unwatched_cause: None,
+            kind: Kind::Other,
         }
     }
 }
 
 /// Returns the warning for a monitor that no agent can watch.
 pub(crate) fn unwatched(pointer: &str, cause: &str) -> Warning {
-    // The CLI of each release looks for this start.
-    let detail = format!("no agent can watch this monitor: {cause}");
-    Warning {
-        text: FieldError::new(pointer, detail),
-        unwatched_cause: Some(cause.to_owned()),
-    }
+    unwatched_warning(pointer, cause, false)
+}
+
+/// Like [`unwatched`], if an address policy is among the causes.
+pub(crate) fn address_blocked(pointer: &str, cause: &str) -> Warning {
+    unwatched_warning(pointer, cause, true)
+}
+
+fn unwatched_warning(pointer: &str, cause: &str, is_address_blocked: bool) -> Warning {
+    let kind = Kind::Unwatched(Unwatched {
+        cause: cause.to_owned(),
+        is_address_blocked,
+    });
+    Warning::new(pointer, format!("{UNWATCHED}: {cause}"), kind)
 }
 
 /// Joins the first [`MAX_LISTED`] names, and counts the rest.
@@ -68,28 +100,23 @@ fn list<T: AsRef<str>>(names: impl IntoIterator<Item = T>) -> String {
 
 /// Returns the warnings for a monitor that is assigned `agents`. `has_twin` is whether the monitor
 /// named by its `twin` exists.
-pub(crate) fn for_spec(
-    spec: &MonitorSpec,
-    agents: Vec<Witness>,
-    has_twin: bool,
-) -> Vec<FieldError> {
-    let mut warnings = spec.warnings();
-    if let Some(detail) = quorum_warning(spec, &Panel::new(agents)) {
-        warnings.push(FieldError::new("/policy/quorum", detail));
-    }
+pub(crate) fn for_spec(spec: &MonitorSpec, agents: Vec<Witness>, has_twin: bool) -> Vec<Warning> {
+    let mut warnings = Vec::from_iter(spec.warnings().into_iter().map(Warning::from));
+    warnings.extend(quorum_warning(spec, &Panel::new(agents)));
     if let Some(twin) = spec.twin.as_ref().filter(|_| !has_twin) {
         let detail = format!(
             "the twin monitor {twin} does not exist; create it so that verdicts can tell a server \
              failure from a failure on the network path"
         );
-        warnings.push(FieldError::new("/twin", detail));
+        warnings.push(Warning::new("/twin", detail, Kind::Other));
     }
     warnings
 }
 
 /// Returns a warning if the assigned agents can never reach the monitor's quorum, which makes its
 /// verdicts weak or, if it is strict, impossible.
-fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<String> {
+fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<Warning> {
+    let warning = |kind, detail| Some(Warning::new("/policy/quorum", detail, kind));
     let configured = spec.policy.quorum;
     let count = u32::try_from(panel.witnesses().len()).unwrap_or(u32::MAX);
     if spec.policy.rule != OutageRule::Quorum {
@@ -100,10 +127,13 @@ fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<String> {
         } else {
             String::new()
         };
-        return Some(format!(
-            "this monitor cannot alert on an outage: its quorum needs {k} {noun} but it has \
+        return warning(
+            Kind::Other,
+            format!(
+                "this monitor cannot alert on an outage: its quorum needs {k} {noun} but it has \
              {count}; add agents{alternative}"
-        ));
+            ),
+        );
     }
     if count == 0 && configured.is_none() {
         return None; // having no agents at all is reported elsewhere
@@ -120,7 +150,11 @@ fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<String> {
         format!(" ({})", names.join(", "))
     };
     if !spec.policy.is_strict() {
-        return Some(ONE_WITNESS.to_owned());
+        // A verdict's explanation has the same words, so that a reader of both can leave the warning out.
+        return warning(
+            Kind::WeakFleet,
+            Weakness::of_single_agent().cause_with_advice(),
+        );
     }
     let alternative = if independent >= 2 {
         format!(", or set `quorum: {independent}`")
@@ -129,10 +163,13 @@ fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<String> {
     } else {
         String::new()
     };
-    Some(format!(
-        "this monitor cannot alert on an outage: it needs {k} independent agents but has \
+    warning(
+        Kind::Other,
+        format!(
+            "this monitor cannot alert on an outage: it needs {k} independent agents but has \
          {independent}{names}; add an agent in another region and at another provider{alternative}"
-    ))
+        ),
+    )
 }
 
 /// Returns `region/provider` for a minimal set of agents that has as many independent agents as
@@ -170,7 +207,7 @@ mod tests {
                 ..Witness::default()
             });
         let found = for_spec(&spec, agents.collect(), true).into_iter();
-        found.map(|warning| warning.detail).collect()
+        found.map(|warning| warning.text.detail).collect()
     }
 
     #[test]
@@ -192,7 +229,13 @@ mod tests {
                  `strict` and `quorum` from its policy to alert on weak evidence"
             ]
         );
-        assert_eq!(warnings("{}", &two[..2]), [ONE_WITNESS]);
+        assert_eq!(
+            warnings("{}", &two[..2]),
+            [
+                "the monitor has only 1 independent agent. An agent at a second provider, in another region, \
+                 would show whether a failure is the target's or only that of one network path"
+            ]
+        );
         assert_eq!(
             warnings(r#"{"rule":"k_of_n","quorum":4}"#, &two),
             [

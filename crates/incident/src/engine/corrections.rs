@@ -73,6 +73,7 @@ impl Member {
         if let Some(facts) = &mut self.facts.worst {
             facts.impact = assessment.facts().impact;
             facts.weak_evidence = None;
+            facts.weak_evidence_cause = None;
         }
 
         if self.is_active() {

@@ -5,7 +5,7 @@ mod advice;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
-use api_types::internal::{differing_errors, facts_in, without_check_ids};
+use api_types::internal::{differing_errors, facts_in, weakness_cause_in, without_check_ids};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Assessment, Cause, Concern};
 use model::Reason;
@@ -258,8 +258,15 @@ impl<'a> Problem<'a> {
         parts.join(". ")
     }
 
+    /// Like [`Self::weakness`], for a line whose label says that the evidence is weak.
+    pub(super) fn weakness_cause(&self, now: Time) -> Option<&str> {
+        let sentence = self.weakness(now)?;
+        let cause = self.facts.weak_evidence_cause.as_deref();
+        Some(cause.unwrap_or_else(|| weakness_cause_in(sentence)))
+    }
+
     /// Returns the sentence about weak evidence, while it holds.
-    pub(super) fn weakness(&self, now: Time) -> Option<&str> {
+    fn weakness(&self, now: Time) -> Option<&str> {
         let evidence = self.incident.evidence.as_ref()?;
         let is_complete = evidence
             .witnesses

@@ -82,10 +82,7 @@ pub(super) fn message(
     if is_explained && is_current {
         message.fact("Edit", problem.edit().as_deref());
         message.fact("Deploy", deploy(lead).as_deref());
-        message.fact(
-            "Weak evidence",
-            problem.weakness(now).map(weakness).as_deref(),
-        );
+        message.fact("Weak evidence", problem.weakness_cause(now));
         // Advice for a fault of only some places needs the evidence, which only one member has.
         let is_regional = lead
             .members
@@ -129,15 +126,6 @@ fn deploy(incident: &Incident) -> Option<String> {
         elapsed(incident.since, deploy.at) + " later"
     };
     Some(format!("{}, {distance}", words.join(" ")))
-}
-
-/// Removes the words that the label says.
-fn weakness(sentence: &str) -> String {
-    without_check_ids(
-        sentence
-            .split_once(", because ")
-            .map_or(sentence, |(_, reason)| reason),
-    )
 }
 
 fn word_count(message: &Message) -> usize {

@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{Incident, IncidentMember};
-use api_types::internal::without_check_ids;
 use api_types::{FieldError, Lenient};
 use model::Step;
-use model::internal::failure;
 use model::verdict::Flag;
 
 use super::{MonitorView, Tab};
@@ -79,26 +77,9 @@ impl MonitorView<'_> {
     }
 
     /// Returns the verdict's explanation without the error, if agents still report that error.
-    pub(super) fn why(&self) -> String {
-        let mut why = without_check_ids(&self.status.why);
-        for finding in self.detail.failed_checks.values() {
-            for introduction in [". A check fails: ", ". "] {
-                why = why.replace(&format!("{introduction}{finding}"), "");
-            }
-        }
-        for failed in self
-            .detail
-            .failed_probes
-            .values()
-            .filter_map(Lenient::known)
-        {
-            for status in [failed.http_status, None] {
-                for step in [Some(failed.step), None] {
-                    why = why.replace(&format!(" ({})", failure(failed.reason, status, step)), "");
-                }
-            }
-        }
-        why
+    pub(super) fn why(&self) -> &str {
+        let brief = self.detail.why_without_error.as_ref();
+        brief.unwrap_or(&self.status.why)
     }
 
     pub(super) fn open_problems(&self) -> Vec<(&Incident, &IncidentMember)> {

@@ -30,7 +30,21 @@ pub fn sentence(current: &CurrentVerdict) -> String {
 /// Like [`sentence`], and states the [share of probes that fail](crate::Evaluator::failing_share).
 #[must_use]
 pub fn sentence_with_share(current: &CurrentVerdict, share: Option<&Share>) -> String {
-    let text = share.map_or_else(|| explain_verdict(current), |it| explain_share(current, it));
+    explain(current, share, &format!(" ({})", common_error(current)))
+}
+
+/// Like [`sentence_with_share`], for a reader who sees the agents' errors elsewhere.
+#[must_use]
+pub fn sentence_without_error(current: &CurrentVerdict, share: Option<&Share>) -> String {
+    explain(current, share, "")
+}
+
+/// Here and below, `error` is empty, or a space and the error in parentheses.
+fn explain(current: &CurrentVerdict, share: Option<&Share>, error: &str) -> String {
+    let text = match share {
+        Some(share) => explain_share(current, share, error),
+        None => explain_verdict(current, error),
+    };
     let text = text
         + &Weakness::of_current(current)
             .map(|it| it.suffix())
@@ -50,26 +64,25 @@ pub fn sentence_with_share(current: &CurrentVerdict, share: Option<&Share>) -> S
 }
 
 /// Explains the verdict of a target that fails only some of its probes.
-fn explain_share(current: &CurrentVerdict, share: &Share) -> String {
+fn explain_share(current: &CurrentVerdict, share: &Share, error: &str) -> String {
     let evidence = &current.evidence;
     let calls = Scope::tool(&evidence.about)
         .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
     if matches!(current.verdict, Verdict::Partial | Verdict::AuthWalled) {
-        format!("{}. {share}{calls}", explain_verdict(current))
+        format!("{}. {share}{calls}", explain_verdict(current, error))
     } else {
         format!("{share}{calls}")
     }
 }
 
 /// Explains the verdict without mentioning other targets.
-fn explain_verdict(current: &CurrentVerdict) -> String {
+fn explain_verdict(current: &CurrentVerdict, error: &str) -> String {
     let evidence = &current.evidence;
     if let Some(rule) = evidence.decided_by
         && current.verdict != Verdict::Maintenance
     {
         return explain_alternative_rule(current, rule);
     }
-    let error = common_error(current);
     let failing = witnesses(evidence.independent_failing);
     let calls = Scope::tool(scope(current))
         .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
@@ -90,16 +103,16 @@ fn explain_verdict(current: &CurrentVerdict) -> String {
             "{} can reach the target",
             witnesses(evidence.independent_ok)
         ),
-        Verdict::Outage => explain_outage(current),
-        Verdict::Regional | Verdict::Partial => explain_partial_failure(current),
+        Verdict::Outage => explain_outage(current, error),
+        Verdict::Regional | Verdict::Partial => explain_partial_failure(current, error),
         Verdict::AuthWalled if current.flags.contains(&Flag::CredentialRefused) => format!(
-            "The monitor's credential used to work but is now rejected for {failing}{calls} ({error})"
+            "The monitor's credential used to work but is now rejected for {failing}{calls}{error}"
         ),
         Verdict::AuthWalled => {
-            format!("The target is denying access to {failing}{calls} ({error})")
+            format!("The target is denying access to {failing}{calls}{error}")
         }
-        Verdict::RateLimited => format!("The target is rate-limiting {failing}{calls} ({error})"),
-        Verdict::Degraded => explain_degraded(current),
+        Verdict::RateLimited => format!("The target is rate-limiting {failing}{calls}{error}"),
+        Verdict::Degraded => explain_degraded(current, error),
         Verdict::Unknown => explain_unknown(current),
         Verdict::Maintenance if current.cause() == Some(Cause::Recovered) => {
             "The monitor is in maintenance, and its probes succeed again".to_owned()
@@ -108,9 +121,9 @@ fn explain_verdict(current: &CurrentVerdict) -> String {
     }
 }
 
-fn explain_outage(current: &CurrentVerdict) -> String {
+fn explain_outage(current: &CurrentVerdict, error: &str) -> String {
     let count = current.evidence.independent_failing;
-    let (failing, error) = (witnesses(count), common_error(current));
+    let failing = witnesses(count);
     let tool = Scope::tool(scope(current));
     let subject = match current.scope() {
         Some(Scope::Login) => "The login".to_owned(),
@@ -119,44 +132,42 @@ fn explain_outage(current: &CurrentVerdict) -> String {
     let protocol = tool.map_or("", |_| ", but the protocol works");
     if current.evidence.is_by(RuleId::WeakOutage) {
         let agents = agent_names(&current.evidence.failing);
-        format!("{subject} keeps failing for {agents} ({error}){protocol}")
+        format!("{subject} keeps failing for {agents}{error}{protocol}")
     } else if current.evidence.is_by(RuleId::Unserved) {
         let agents = agent_names(&current.evidence.failing);
         format!(
-            "{subject} keeps failing for {agents} ({error}), and has served no agent for at least 3 minutes"
+            "{subject} keeps failing for {agents}{error}, and has served no agent for at least 3 minutes"
         )
     } else if count < current.evidence.quorum {
         format!(
-            "{subject} is still failing for {failing} ({error}){protocol}. \
+            "{subject} is still failing for {failing}{error}{protocol}. \
              The outage ends when at least 2 agents succeed and outnumber those that fail"
         )
     } else if (1..count).contains(&current.evidence.independent_ok) {
         let reaching = witnesses(current.evidence.independent_ok);
-        format!(
-            "{subject} is failing for {failing} ({error}){protocol}. Only {reaching} can reach it"
-        )
+        format!("{subject} is failing for {failing}{error}{protocol}. Only {reaching} can reach it")
     } else {
-        format!("{subject} is failing for {failing} ({error}){protocol}")
+        format!("{subject} is failing for {failing}{error}{protocol}")
     }
 }
 
 /// Explains a `regional` or `partial` verdict.
-fn explain_partial_failure(current: &CurrentVerdict) -> String {
+fn explain_partial_failure(current: &CurrentVerdict, error: &str) -> String {
     let evidence = &current.evidence;
     let scope = scope(current);
-    let (error, agents) = (common_error(current), agent_names(&evidence.failing));
+    let agents = agent_names(&evidence.failing);
     if let Some(Scope::Instances(_)) = current.scope() {
         return format!(
-            "Every request served by {scope} fails ({error}), while other instances work. \
+            "Every request served by {scope} fails{error}, while other instances work. \
              Users see intermittent failures"
         );
     }
     if evidence.is_by(RuleId::BadAddress) {
-        return format!("Probes that use {scope} fail ({error}), while other addresses work");
+        return format!("Probes that use {scope} fail{error}, while other addresses work");
     }
     if let Some(Scope::Edges(_)) = current.scope() {
         return format!(
-            "Requests served by {scope} are failing for {agents} ({error}), \
+            "Requests served by {scope} are failing for {agents}{error}, \
              but {} can reach the target through other edges",
             witnesses(evidence.independent_ok),
         );
@@ -181,10 +192,10 @@ fn explain_partial_failure(current: &CurrentVerdict) -> String {
             witnesses(evidence.quorum)
         )
     };
-    format!("{subject} is failing for {agents} ({error}), {others}. {cause}. {rule}")
+    format!("{subject} is failing for {agents}{error}, {others}. {cause}. {rule}")
 }
 
-fn explain_degraded(current: &CurrentVerdict) -> String {
+fn explain_degraded(current: &CurrentVerdict, error: &str) -> String {
     let evidence = &current.evidence;
     let findings = Explanations::read(evidence)
         .measurement
@@ -212,10 +223,7 @@ fn explain_degraded(current: &CurrentVerdict) -> String {
         }
         Some(Cause::Checks) => "The target responds, but fails checks that affect users".to_owned(),
         Some(Cause::Errors) | None => "Some probes fail and others succeed".to_owned(),
-        Some(_) => format!(
-            "Some probes fail ({}) and others succeed",
-            common_error(current)
-        ),
+        Some(_) => format!("Some probes fail{error} and others succeed"),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api_types::apply::ApplyRequest;
-use api_types::internal::AliasKind;
+use api_types::internal::{AliasKind, StatusDetail, unwatched_in};
 use api_types::status::Status;
 use clap::Args;
 use model::internal::cold_start;
@@ -329,12 +329,14 @@ async fn first_verdict(args: &AddArgs, id: &MonitorId) -> Result<Response, api::
         let response = args.api.send(&request).await;
         progress.clear();
         let response = response?;
-        let (status, waited): (Status, _) = (response.parse()?, started.elapsed());
-        let mut warnings = status.warnings.iter().map(|it| &it.detail);
-        let cause = warnings.find(|it| it.starts_with("no agent can watch this monitor"));
+        let (status, waited): (StatusDetail, _) = (response.parse()?, started.elapsed());
+        let unwatched = status.unwatched.clone().or_else(|| unwatched_in(&status));
         // An agent may be about to connect, but its address policy changes only with a restart.
-        let is_unwatched = cause.is_some_and(|it| it.contains("--allow"))
-            || (cause.is_some() || status.witnesses.assigned == 0) && waited >= ASSIGNMENT_TIMEOUT;
+        let is_unwatched = unwatched
+            .as_ref()
+            .is_some_and(|cause| cause.is_address_blocked)
+            || (unwatched.is_some() || status.witnesses.assigned == 0)
+                && waited >= ASSIGNMENT_TIMEOUT;
         if args.no_wait || !is_pending(&status) || is_unwatched || waited >= args.wait.duration() {
             return Ok(response);
         }

@@ -11,7 +11,7 @@ use model::{Monitor, MonitorSpec, Outcome, Reason};
 use url::Host;
 use verdict::Witness;
 
-use super::{Warning, list, unwatched};
+use super::{Kind, Warning, address_blocked, list, unwatched};
 use crate::fleet::connections::Fleet;
 use crate::fleet::reports::AgentSettings;
 use crate::identity::roster::Location;
@@ -50,7 +50,7 @@ pub(crate) fn warnings(spec: &MonitorSpec, agents: &[Watcher], independent: u32)
     let reach = reach_warning(spec, agents)
         .or_else(|| unknown_allow_list(spec, agents).map(Warning::from))
         .or_else(|| private_name(spec, agents).map(Warning::from));
-    let canaries = canary_warning(spec, agents, independent).map(Warning::from);
+    let canaries = canary_warning(spec, agents, independent);
     reach.into_iter().chain(canaries).collect()
 }
 
@@ -58,7 +58,17 @@ pub(crate) fn warnings(spec: &MonitorSpec, agents: &[Watcher], independent: u32)
 fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<Warning> {
     let any_obstacle = |agent: &Watcher| agent.obstacle(spec).or_else(|| agent.absence());
     if agents.iter().all(|agent| any_obstacle(agent).is_some()) {
-        return obstacles(spec, agents).map(|cause| unwatched("/url", &cause));
+        let cause = obstacles(spec, agents)?;
+        return Some(
+            if agents
+                .iter()
+                .any(|agent| agent.address_obstacle(spec).is_some())
+            {
+                address_blocked("/url", &cause)
+            } else {
+                unwatched("/url", &cause)
+            },
+        );
     }
     // An absent agent is not a property of this monitor, and has its own alert.
     let cause = by_cause(agents, |agent| agent.obstacle(spec))?;
@@ -134,34 +144,11 @@ impl Watcher {
                 "the monitor was rejected ({problem}); change the monitor, or upgrade {program}"
             ));
         }
-        let file = if self.is_local {
-            ""
-        } else {
-            " (for a service, set `allow` in /etc/parallax/agent.toml)"
-        };
-        let allow = self.settings.allow.as_deref();
-        if let Some((problem, network)) = allow.and_then(|allow| blocked(spec, allow)) {
-            return Some(format!(
-                "{problem}; restart {program} with `--allow {network}`{file}"
-            ));
+        if let Some(obstacle) = self.address_obstacle(spec) {
+            return Some(obstacle);
         }
-        let probe = self.last_probe.as_ref()?;
-        let Outcome::Inconclusive { reason } = probe.outcome else {
-            return None;
-        };
-        let detail = probe.detail.as_deref().unwrap_or(reason.as_str());
-        let detail = detail.strip_prefix("inconclusive: ").unwrap_or(detail);
-        if reason == Reason::DnsBlockedAddr {
-            let is_current = self
-                .settings
-                .allow_since
-                .is_none_or(|since| probe.observed >= since);
-            return is_current.then(|| {
-                format!(
-                    "{detail}; restart {program} with `--allow` and the server's IP address{file}"
-                )
-            });
-        }
+
+        let (reason, detail) = self.inconclusive()?;
         if reason == Reason::ProberInternal
             && let Some(fixes) = self.host_fixes()
         {
@@ -179,10 +166,49 @@ impl Watcher {
                 "{detail}; enable the curve P-256 and an ECDHE suite with AES-GCM on the server"
             ));
         }
-        // A probe is cancelled whenever its agent stops.
-        (reason != Reason::Cancelled).then(|| {
+        // A probe is cancelled whenever its agent stops, and the address policy may have changed since.
+        (!matches!(reason, Reason::Cancelled | Reason::DnsBlockedAddr)).then(|| {
             format!("the last probe was inconclusive ({detail}); see the log of {program}")
         })
+    }
+
+    /// Returns why this agent's address policy blocks the server, with the fix.
+    fn address_obstacle(&self, spec: &MonitorSpec) -> Option<String> {
+        let program = self.program();
+        let file = if self.is_local {
+            ""
+        } else {
+            " (for a service, set `allow` in /etc/parallax/agent.toml)"
+        };
+        let allow = self.settings.allow.as_deref();
+        if let Some((problem, network)) = allow.and_then(|allow| blocked(spec, allow)) {
+            return Some(format!(
+                "{problem}; restart {program} with `--allow {network}`{file}"
+            ));
+        }
+
+        let (reason, detail) = self.inconclusive()?;
+        let observed = self.last_probe.as_ref()?.observed;
+        let is_current = self
+            .settings
+            .allow_since
+            .is_none_or(|since| observed >= since);
+        (reason == Reason::DnsBlockedAddr && is_current).then(|| {
+            format!("{detail}; restart {program} with `--allow` and the server's IP address{file}")
+        })
+    }
+
+    /// Returns the reason and the description of the latest probe, if it was inconclusive.
+    fn inconclusive(&self) -> Option<(Reason, &str)> {
+        let probe = self.last_probe.as_ref()?;
+        let Outcome::Inconclusive { reason } = probe.outcome else {
+            return None;
+        };
+        let detail = probe.detail.as_deref().unwrap_or(reason.as_str());
+        Some((
+            reason,
+            detail.strip_prefix("inconclusive: ").unwrap_or(detail),
+        ))
     }
 
     /// Returns the fixes for those faults of the host that make probes inconclusive.
@@ -336,7 +362,7 @@ fn private_name(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
 }
 
 /// Returns a warning if some agents cannot confirm that their own network works.
-fn canary_warning(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> Option<FieldError> {
+fn canary_warning(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> Option<Warning> {
     if spec.policy.rule != OutageRule::Quorum {
         return None; // The other rules ignore self-tests.
     }
@@ -354,7 +380,12 @@ fn canary_warning(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> O
     let detail = format!(
         "{effect} cannot tell a fault in their own network from a fault of the server: {cause}"
     );
-    Some(FieldError::new("/accept_weak", detail))
+    let kind = if are_all_weak && !needs_full_test {
+        Kind::WeakFleet
+    } else {
+        Kind::Other
+    };
+    Some(Warning::new("/accept_weak", detail, kind))
 }
 
 #[cfg(test)]

@@ -10,13 +10,14 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use model::monitor::Grant;
-use model::{MonitorDefinition, MonitorId, TargetUrl};
+use model::{MonitorDefinition, MonitorId, MonitorSpec, TargetUrl};
 use serde_json::json;
 use store::Store as _;
 
 use super::trial::Trial;
 use super::{advanced, calls, credential, ignore, oauth, trial};
 use crate::access::keys::Scope;
+use crate::api::warnings::weak_fleet_warnings;
 use crate::web::client::{decode, encode};
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
@@ -353,11 +354,17 @@ pub(super) async fn apply(
         .monitors
         .pop()
         .ok_or_else(|| Failure::internal("the batch has no result"))?;
-    // The monitor's page has those about the size of the fleet, which this form cannot change.
-    let warnings = applied.warnings.iter().map(|it| it.detail.clone());
-    form.content.warnings.extend(warnings.filter(|warning| {
-        **warning != *crate::monitors::warnings::ONE_WITNESS
-            && !warning.starts_with("verdicts rest on weak")
-    }));
+
+    // The monitor's page has those about the fleet, which this form cannot change.
+    let monitor = model::Monitor {
+        id: name.clone(),
+        generation,
+        spec: MonitorSpec::clone(spec),
+    };
+    let hidden = weak_fleet_warnings(form.visit.state(), &monitor).await;
+    let hidden = hidden.unwrap_or_default();
+    let shown = applied.warnings.iter().map(|warning| &warning.detail);
+    let shown = shown.filter(|detail| hidden.iter().all(|warning| warning.detail != **detail));
+    form.content.warnings.extend(shown.cloned());
     Ok(applied)
 }

@@ -8,11 +8,19 @@ use crate::current::CurrentVerdict;
 use crate::labels::{RuleId, SINGLED_OUT};
 use crate::transition::{Evidence, Said, Transition};
 
+/// Releases up to 0.5.0 search an explanation for these words.
+const WEAK: &str = "This is weak evidence";
+const WEAKER: &str = "This is weaker evidence than usual";
+const BENEFIT: &str =
+    "would show whether a failure is the target's or only that of one network path";
+
 /// Why the evidence for a verdict is weak.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weakness {
-    /// The sentence that states the reason.
-    pub reason: String,
+    /// The start of the sentence that states the cause.
+    degree: &'static str,
+    /// A clause that can follow "because".
+    pub cause: String,
     /// Whether agents are missing, whose return would change it.
     pub is_transient: bool,
     /// Further sentences about what would improve it, each after a full stop.
@@ -38,22 +46,40 @@ impl Weakness {
         if is_admitted {
             return None;
         }
-        explain(current).map(|(reason, advice)| Self {
-            reason,
-            advice,
-            is_transient: !current.evidence.abstaining.is_empty(),
-        })
+        explain(current)
+    }
+
+    /// Returns the weakness of every verdict of a monitor that has one independent agent.
+    #[must_use]
+    pub fn of_single_agent() -> Self {
+        Self {
+            degree: WEAK,
+            cause: "the monitor has only 1 independent agent".to_owned(),
+            is_transient: false,
+            advice: format!(". An agent at a second provider, in another region, {BENEFIT}"),
+        }
+    }
+
+    /// Returns the sentence that states the cause.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        format!("{}, because {}", self.degree, self.cause)
+    }
+
+    /// Returns the cause, and what would remove it.
+    #[must_use]
+    pub fn cause_with_advice(&self) -> String {
+        format!("{}{}", self.cause, self.advice)
     }
 
     /// Returns the text that a verdict's explanation appends.
     #[must_use]
     pub fn suffix(&self) -> String {
-        format!(". {}{}", self.reason, self.advice)
+        format!(". {}{}", self.sentence(), self.advice)
     }
 }
 
-/// Returns the reason and the advice.
-fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
+fn explain(current: &CurrentVerdict) -> Option<Weakness> {
     let evidence = &current.evidence;
     let is_outage = current.verdict == Verdict::Outage;
     let is_single = match current.verdict {
@@ -69,9 +95,14 @@ fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
             evidence.independent_eligible == 1
         }
     };
-    let benefit = "would show whether a failure is the target's or only that of one network path";
-    let weak = |cause: &str, advice: String| {
-        Some((format!("This is weak evidence, because {cause}"), advice))
+    let is_transient = !evidence.abstaining.is_empty();
+    let weakness = |degree, cause: &str, advice| {
+        Some(Weakness {
+            degree,
+            cause: cause.to_owned(),
+            is_transient,
+            advice,
+        })
     };
     let (all, waiting) = (witnesses(evidence.independent), waiting_for(evidence));
     let reporting = evidence
@@ -84,31 +115,35 @@ fn explain(current: &CurrentVerdict) -> Option<(String, String)> {
             .any(|agent| agent.why == SINGLED_OUT);
 
     if is_single && evidence.independent < 2 {
-        weak(
-            "the monitor has only 1 independent agent",
-            format!(". An agent at a second provider, in another region, {benefit}"),
-        )
+        Some(Weakness {
+            is_transient,
+            ..Weakness::of_single_agent()
+        })
     } else if is_single && has_singled_out {
-        weak(
+        weakness(
+            WEAK,
             "the target was already refusing or failing other agents",
             waiting,
         )
     } else if is_single {
-        weak(
+        weakness(
+            WEAK,
             &format!("only 1 of {all} reports"),
-            format!(". A working agent at a second provider {benefit}{waiting}"),
+            format!(". A working agent at a second provider {BENEFIT}{waiting}"),
         )
     } else if is_outage
         && evidence.decided_by.is_none()
         && evidence.independent > 3
         && reporting < 3
     {
-        Some((
-            format!("This is weaker evidence than usual, because only {reporting} of {all} report"),
+        weakness(
+            WEAKER,
+            &format!("only {reporting} of {all} report"),
             waiting,
-        ))
+        )
     } else if is_outage && current.flags.contains(&Flag::WeaklyAttested) {
-        weak(
+        weakness(
+            WEAK,
             "the agents' self-tests cannot rule out their own networks",
             ". Give each agent at least 3 canaries".to_owned(),
         )
