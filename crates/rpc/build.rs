@@ -9,59 +9,30 @@ use std::path::PathBuf;
 use prost::Message as _;
 use tonic_prost_build::FileDescriptorSet;
 
-/// The fields that were added to released messages. Each follows the released fields of its message.
-const ADDED: [(&str, &str); 33] = [
-    ("Heartbeat", "are_routes_intact"),
-    ("Heartbeat", "diskless"),
-    ("Heartbeat", "dns_failing"),
-    ("Heartbeat", "dns_us"),
-    ("Heartbeat", "is_stalling"),
-    ("Heartbeat", "lacks_ipv4"),
-    ("Heartbeat", "lacks_ipv6"),
-    ("Heartbeat", "proxy_fault"),
-    ("LatencyWindow", "parts"),
-    ("ProbeOutcome", "address_checks"),
-    ("ProbeOutcome", "breaks_modern_era"),
-    ("ProbeOutcome", "certificate_lifetime_seconds"),
-    ("ProbeOutcome", "dns_facts"),
-    ("ProbeOutcome", "failing_check"),
-    ("ProbeOutcome", "failing_issuer"),
-    ("ProbeOutcome", "has_token_worked"),
-    ("ProbeOutcome", "host"),
-    ("ProbeOutcome", "quota"),
-    ("ProbeOutcome", "result_check"),
-    ("ProbeOutcome", "states_quota"),
-    ("ProbeOutcome", "timing"),
-    ("ProbeOutcome", "unchecked_tools"),
-    ("ProbeOutcome", "widgets"),
-    ("ProbeSpec", "options_json"),
-    ("ProbeSpec", "required_clients"),
-    ("ProbeSpec", "skips_address_checks"),
-    ("ProbeSpec", "uses_oauth"),
-    ("ReportOpened", "accepts_window_parts"),
-    ("ScheduleItem", "deploy_mark"),
-    ("ScheduleItem", "is_gated"),
-    ("TraceRequest", "address"),
-    ("TraceResult", "names"),
-    ("WatchHello", "probe_options"),
+/// The messages in `rpc::v1`, with their numbers of fields. Later fields follow those, so this never changes.
+#[rustfmt::skip]
+const RELEASED_MESSAGES: [(&str, usize); 63] = [
+    ("AgentClaim", 3), ("Answerer", 9), ("Attestation", 9), ("ClientCertificate", 2),
+    ("ConfirmationRequest", 6), ("Credential", 3), ("Endpoint", 2), ("EndpointMap", 2),
+    ("EnrolRequest", 4), ("EnrolResponse", 6), ("EvidenceFrame", 3), ("Gap", 4), ("GoAway", 3),
+    ("Header", 3), ("Heartbeat", 15), ("Hold", 2), ("LaneRange", 2), ("LaneStart", 3),
+    ("LaneState", 4), ("LatencyWindow", 10), ("Missed", 5), ("NetworkSpec", 7), ("NotOwner", 2),
+    ("OnDemandCancel", 1), ("OnDemandRefusal", 3), ("OnDemandRequest", 3),
+    ("OnDemandResult", 3), ("OutcomeDetail", 7), ("Peer", 4), ("PeerList", 3), ("PeerPath", 8),
+    ("ProbeOutcome", 20), ("ProbeSpec", 21), ("Record", 8), ("RejectedItem", 2),
+    ("RenewRequest", 3), ("RenewResponse", 3), ("RenewalRequest", 1), ("ReportAck", 1),
+    ("ReportHello", 8), ("ReportOpened", 5), ("ReportRequest", 3), ("ReportResponse", 4),
+    ("Run", 2), ("ScheduleDelta", 5), ("ScheduleItem", 9), ("ScheduleResult", 2),
+    ("ScheduleSnapshot", 4), ("SeverityOverride", 2), ("Slice", 3), ("SlowProbe", 4),
+    ("StepTiming", 3), ("SurfacePart", 5), ("SurfaceRequest", 2), ("SurfaceSeen", 12),
+    ("ToolCall", 8), ("TraceRequest", 2), ("TraceResult", 3), ("WallFinding", 2),
+    ("WallLook", 4), ("WatchHello", 12), ("WatchRequest", 6), ("WatchResponse", 12),
 ];
-/// The messages and enums that only those fields use. Each follows the released ones of its file.
-const ADDED_TYPES: [&str; 15] = [
-    "AddressCheck",
-    "CallTiming",
-    "DnsFacts",
-    "ErrorResult",
-    "FailingCheck",
-    "HopName",
-    "HostFacts",
-    "LocalFailure",
-    "PreviousRoute",
-    "ProbeTiming",
-    "RawFailure",
-    "ResultCheck",
-    "StatedQuota",
-    "WidgetCheck",
-    "WindowPart",
+/// The enums in `rpc::v1`.
+#[rustfmt::skip]
+const RELEASED_ENUMS: [&str; 7] = [
+    "GapReason", "MissedReason", "OnDemandRefusalReason", "OutcomeKind", "Phase", "Reason",
+    "Step",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -76,18 +47,21 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(compile_grown(descriptors, out.join("grown"))?)
 }
 
+/// Returns how many of a message's fields `rpc::v1` has, if it has the message.
+fn released_fields(message: &str) -> Option<usize> {
+    let mut released = RELEASED_MESSAGES.into_iter();
+    released.find_map(|(name, fields)| (name == message).then_some(fields))
+}
+
 fn released(mut set: FileDescriptorSet) -> FileDescriptorSet {
-    for message in set.file.iter_mut().flat_map(|it| &mut it.message_type) {
-        let name = message.name().to_owned();
-        message
-            .field
-            .retain(|it| !ADDED.contains(&(&name, it.name())));
-    }
     for file in &mut set.file {
-        file.message_type
-            .retain(|it| !ADDED_TYPES.contains(&it.name()));
+        file.message_type.retain_mut(|message| {
+            let fields = released_fields(message.name());
+            message.field.truncate(fields.unwrap_or_default());
+            fields.is_some()
+        });
         file.enum_type
-            .retain(|it| !ADDED_TYPES.contains(&it.name()));
+            .retain(|definition| RELEASED_ENUMS.contains(&definition.name()));
     }
     set
 }
@@ -96,8 +70,21 @@ fn released(mut set: FileDescriptorSet) -> FileDescriptorSet {
 fn compile_grown(mut set: FileDescriptorSet, out: PathBuf) -> std::io::Result<()> {
     let path = |name: &str| format!(".parallax.v1.{name}");
     let messages = || set.file.iter().flat_map(|it| &it.message_type);
-    let mut grown = BTreeSet::from(ADDED.map(|(message, _)| path(message)));
-    grown.extend(ADDED_TYPES.map(path));
+    let enums = || {
+        set.file
+            .iter()
+            .flat_map(|file| &file.enum_type)
+            .map(|definition| definition.name())
+    };
+
+    let changed =
+        messages().filter(|message| released_fields(message.name()) != Some(message.field.len()));
+    let mut grown = BTreeSet::from_iter(changed.map(|message| path(message.name())));
+    grown.extend(
+        enums()
+            .filter(|name| !RELEASED_ENUMS.contains(name))
+            .map(path),
+    );
     while let Some(parent) = messages().find(|it| {
         !grown.contains(&path(it.name()))
             && it.field.iter().any(|it| grown.contains(it.type_name()))
@@ -109,10 +96,7 @@ fn compile_grown(mut set: FileDescriptorSet, out: PathBuf) -> std::io::Result<()
         .out_dir(out)
         // Most outcomes lack this field, and should not grow by its size.
         .boxed(path("ProbeOutcome.host"));
-    let enums = set.file.iter().flat_map(|it| &it.enum_type);
-    let names = messages()
-        .map(|it| it.name())
-        .chain(enums.map(|it| it.name()));
+    let names = messages().map(|message| message.name()).chain(enums());
     for name in names.filter(|name| !grown.contains(&path(name))) {
         builder = builder.extern_path(path(name), format!("crate::v1::{name}"));
     }
