@@ -1,6 +1,9 @@
 //! The response fields that are added to the JSON of released types, which cannot grow.
 
+use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
+
+use crate::phases::RegionPhases;
 
 /// An optional field that a schema of the API has in addition to those of its Rust type.
 #[derive(Debug, Clone, Copy)]
@@ -9,8 +12,8 @@ pub struct AddedField {
     pub schemas: &'static [&'static str],
     /// The field's name.
     pub name: &'static str,
-    /// Its type in JSON Schema.
-    pub json_type: &'static str,
+    /// Returns the schema of its value.
+    pub value: fn(&mut SchemaGenerator) -> Schema,
     /// Its description in the OpenAPI document.
     pub description: &'static str,
 }
@@ -25,7 +28,7 @@ impl AddedField {
             "IncidentMember",
         ],
         name: "place",
-        json_type: "string",
+        value: SchemaGenerator::subschema_for::<String>,
         description: "The smallest place that has the affected agents and none that succeeds, such \
             as `region:eu`, `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent \
             unless only some agents are affected.",
@@ -34,18 +37,25 @@ impl AddedField {
     pub const P90: Self = Self {
         schemas: &["Latency"],
         name: "p90_ms",
-        json_type: "number",
+        value: SchemaGenerator::subschema_for::<f64>,
         description: "90th percentile, in milliseconds.",
     };
     /// The 95th percentile in history.
     pub const P95: Self = Self {
         schemas: &["HistoryLatency"],
         name: "p95_ms",
-        json_type: "number",
+        value: SchemaGenerator::subschema_for::<f64>,
         description: "95th percentile, in milliseconds.",
     };
+    /// The phases of a region in a status.
+    pub const PHASES: Self = Self {
+        schemas: &["RegionStatus"],
+        name: "phases",
+        value: SchemaGenerator::subschema_for::<RegionPhases>,
+        description: "Where the probes of `latency` spent their time.",
+    };
     /// All added fields.
-    pub const ALL: [Self; 3] = [Self::PLACE, Self::P90, Self::P95];
+    pub const ALL: [Self; 4] = [Self::PLACE, Self::P90, Self::P95, Self::PHASES];
 
     /// Sets the field in `object`. Does nothing if there is no value, or if `object` is null.
     pub fn set(self, object: &mut Value, value: Option<impl Into<Value>>) {
@@ -55,9 +65,10 @@ impl AddedField {
     }
 
     /// Returns the field's JSON Schema.
-    #[must_use]
-    pub fn schema(self) -> Value {
-        json!({ "description": self.description, "type": self.json_type })
+    pub fn schema(self, generator: &mut SchemaGenerator) -> Value {
+        let mut schema = (self.value)(generator);
+        schema.insert("description".to_owned(), json!(self.description));
+        schema.into()
     }
 }
 

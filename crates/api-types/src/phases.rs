@@ -3,25 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::status::RegionStatus;
-
 /// The fields of [`RegionPhases`], in the order of every [`ByPhase`].
 pub const REGION_PHASES: [&str; 5] = ["dns", "connect", "tls", "network", "server"];
 
 /// A value for each of the [`REGION_PHASES`] that was measured.
 pub type ByPhase<T> = [Option<T>; REGION_PHASES.len()];
-
-/// The state of a target as seen by the agents in one region.
-#[derive(JsonSchema)]
-#[schemars(rename = "RegionStatus")]
-#[expect(dead_code, reason = "it only describes the JSON of a region")]
-pub(crate) struct RegionWithPhases {
-    #[serde(flatten)]
-    status: RegionStatus,
-    /// Where the probes of `latency` spent their time.
-    #[serde(default)]
-    phases: RegionPhases,
-}
 
 /// The recent duration of each phase in one region. A phase that was not measured is absent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -69,7 +69,6 @@ pub struct Status {
     /// Comparison with the monitor's twin. Null if the spec names no `twin`.
     pub twin: Option<Twin>,
     /// State of the target in each region.
-    #[schemars(with = "Vec<crate::phases::RegionWithPhases>")]
     pub regions: Vec<RegionStatus>,
 }
 

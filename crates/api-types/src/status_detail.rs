@@ -164,7 +164,7 @@ impl Serialize for StatusDetail {
             Self::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
         let written = fields["regions"].as_array_mut().into_iter().flatten();
         for (written, region) in written.zip(&self.regions) {
-            written["phases"] = json!(self.phases_of(&region.region));
+            AddedField::PHASES.set(written, Some(json!(self.phases_of(&region.region))));
             let p90_ms = self.p90_ms.get(&region.region).copied();
             AddedField::P90.set(&mut written["latency"], p90_ms);
         }
@@ -179,7 +179,7 @@ impl<'de> Deserialize<'de> for StatusDetail {
 
         let written = fields["regions"].as_array().into_iter().flatten();
         for (written, region) in written.zip(&detail.status.regions) {
-            if let Ok(phases) = RegionPhases::deserialize(&written["phases"]) {
+            if let Ok(phases) = RegionPhases::deserialize(&written[AddedField::PHASES.name]) {
                 detail.phases.insert(region.region.clone(), phases);
             }
             if let Some(p90_ms) = written["latency"][AddedField::P90.name].as_f64() {

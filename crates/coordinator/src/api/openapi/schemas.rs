@@ -56,11 +56,12 @@ impl Schemas {
     }
 
     pub(super) fn into_components(mut self) -> Map<String, Value> {
+        let added = AddedField::ALL.map(|field| (field, field.schema(&mut self.responses)));
         let mut components = self.responses.take_definitions(true);
-        for field in AddedField::ALL {
+        for (field, value) in added {
             for name in field.schemas {
                 if let Some(schema) = components.get_mut(*name) {
-                    schema["properties"][field.name] = field.schema();
+                    schema["properties"][field.name] = value.clone();
                 }
             }
         }
