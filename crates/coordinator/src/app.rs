@@ -30,7 +30,7 @@ use store::{DynStore, Store as _};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use crate::base::tasks::Supervisor;
+use crate::base::tasks::{Supervisor, TaskGroup};
 use crate::control::feed::FeedConsumers;
 use crate::identity::ca::CaManager;
 use crate::identity::certificates::Certificates;
@@ -41,7 +41,7 @@ use background::{ControlTasks, DataTasks};
 use builder::{Coordinator, Settings};
 use config::{Config, Storage};
 use data_plane::DataPlane;
-use listeners::{Bound, Incoming, Listeners};
+use listeners::{Bound, Incoming, Listeners, Sockets};
 use local_agent::LocalAgent;
 
 /// How long streams that have just ended may keep the store open after shutdown.
@@ -147,31 +147,19 @@ async fn start_and_serve(
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
     let Listeners { sockets, addresses } = start.listeners;
-    let store = open_store(config)?;
-    if let Some(..shared_port::FIRST_SHARING_FORMAT) = start.former_format {
-        shared_port::record_older_pages(&store).await?;
-    }
-    config.check_sso(&store).await?;
-    let ledger = Ledger::open(&store).await;
-    let ledger = ledger.context("taking ownership of the shards")?;
+    let (store, ledger) = take_over_store(config, start.former_format).await?;
     let push_targets = data_plane::push_targets(config)?;
     let (data, requests) = DataPlane::new(store, ledger, config, push_targets, shutdown.clone());
     let state = build_state(config, &data, addresses).await?;
     let watch = store_alarm::StoreWatch::new(config)?;
 
     let mut listener_tasks = supervisor.group();
-    let certificates = Certificates::start(
-        &state.agents.ca,
-        config.api_certificate()?,
-        telemetry::clock::wall().into(),
-        &shutdown,
-        &mut listener_tasks,
-    )?;
-    let names = state.features.status_pages.public_names();
-    let incoming = sockets.accept(&certificates, names, &shutdown, &mut listener_tasks);
+    let incoming = accept_connections(config, &state, sockets, &shutdown, &mut listener_tasks)?;
+
     let omitted = loading::load(&state).await?;
     let mut tasks = supervisor.group();
     features::start_paging(&state, consumers, &mut tasks).await?;
+
     let is_new =
         state.monitors.states.len() == 0 && roster::members(&state.store).await?.is_empty();
     let has_local_agent = local_agent.is_some();
@@ -181,6 +169,7 @@ async fn start_and_serve(
         let starting = agent.start(&state, addresses.grpc, proxy, stop, &mut agent_task);
         starting.await?;
     }
+
     tracing::info!(grpc = %addresses.grpc, http = %addresses.http, "listening");
     if is_new {
         next_steps::log(config, addresses.http, has_local_agent);
@@ -201,7 +190,9 @@ async fn start_and_serve(
     let control_tasks = ControlTasks::start(&state, &data, None, config, supervisor)?;
     let data_tasks = DataTasks::start(&data, config, supervisor);
     drop(data);
+
     let served = serve(&state, incoming, config, supervisor).await;
+
     shutdown.cancel();
     // Consumers receive the transitions that are stored during shutdown after the next start.
     tasks.abort().await;
@@ -211,6 +202,42 @@ async fn start_and_serve(
     // This frees the ports.
     listener_tasks.abort().await;
     served.and_then(|()| supervisor.result())
+}
+
+/// Opens the store, completes the data of an earlier release, and takes ownership of every shard.
+async fn take_over_store(
+    config: &Settings,
+    former_format: Option<u64>,
+) -> anyhow::Result<(DynStore, Ledger)> {
+    let store = open_store(config)?;
+    if let Some(..shared_port::FIRST_SHARING_FORMAT) = former_format {
+        shared_port::record_older_pages(&store).await?;
+    }
+    config.check_sso(&store).await?;
+
+    let ledger = Ledger::open(&store).await;
+    Ok((store, ledger.context("taking ownership of the shards")?))
+}
+
+/// Starts to accept connections. They wait until [`serve`] runs.
+fn accept_connections(
+    config: &Settings,
+    state: &AppState,
+    sockets: Sockets,
+    shutdown: &CancellationToken,
+    tasks: &mut TaskGroup,
+) -> anyhow::Result<Incoming> {
+    let now = telemetry::clock::wall().into();
+    let certificates = Certificates::start(
+        &state.agents.ca,
+        config.api_certificate()?,
+        now,
+        shutdown,
+        tasks,
+    )?;
+
+    let names = state.features.status_pages.public_names();
+    Ok(sockets.accept(&certificates, names, shutdown, tasks))
 }
 
 /// Builds the control plane of a single coordinator.

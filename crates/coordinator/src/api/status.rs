@@ -52,7 +52,7 @@ pub(super) async fn build(
     let (why, why_without_error) = explanation.texts(trace.as_ref());
 
     let unwatched = explanation.unwatched.cloned();
-    let rollout = view.rollout();
+    let (rollout, suspected_by) = (view.rollout(), suspected_by(&view));
     let (failed_probes, failed_checks) = (view.failed_probes(), view.failed_checks());
     let is_ignored = is_ignored(state, monitor.id.as_str(), &view.verdict);
     let current = view.verdict;
@@ -74,10 +74,7 @@ pub(super) async fn build(
         why,
         since: Time::from_unix_ms(current.since),
         suspected_since: view.suspicion.map(|(since, _)| Time::from_unix_ms(since)),
-        suspected_by: view.suspicion.map(|(_, failing)| SuspectedBy {
-            failing,
-            independent: view.independent,
-        }),
+        suspected_by,
         flags: lenient(flags),
         contract_drift: drift,
         witnesses: witnesses(evidence, assigned, view.independent, view.quorum),
@@ -137,6 +134,13 @@ fn witnesses(
 
 fn lenient<T>(values: impl IntoIterator<Item = T>) -> Vec<Lenient<T>> {
     values.into_iter().map(Lenient::Known).collect()
+}
+
+fn suspected_by(view: &MonitorDetail) -> Option<SuspectedBy> {
+    view.suspicion.map(|(_, failing)| SuspectedBy {
+        failing,
+        independent: view.independent,
+    })
 }
 
 fn widgets(state: &AppState, monitor: &str) -> Option<Box<WidgetReport>> {

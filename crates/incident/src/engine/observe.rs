@@ -9,7 +9,7 @@ use super::Engine;
 use super::inhibitions::{BY_LOSS, LOSSY_FAILURE_DELAY};
 use crate::member::Onset;
 use crate::verdicts::rank;
-use crate::{Condition, Entry, Member, MonitorInfo, Ms, Observation, Signal, Subject};
+use crate::{Condition, Entry, Header, Member, MonitorInfo, Ms, Observation, Signal, Subject};
 
 /// Everything that one event says about one subject.
 #[derive(Debug, Clone)]
@@ -213,16 +213,7 @@ impl Engine {
         }
         match previous.filter(|(old, _)| *old != id) {
             Some((_, true)) => {
-                let reason = match self.header(id).and_then(|it| it.storm) {
-                    Some(_) => "collects the outages of a storm",
-                    None => "has the same cause",
-                };
-                let moved = Observation {
-                    text: format!("Moved to incident {id}, which {reason}"),
-                    ..observation.clone()
-                };
-                self.update_member(subject, |old| old.record_replacement(id));
-                self.leave(&moved, MemberState::Moved, now);
+                self.leave_for(id, observation, now);
                 onset = Onset::New;
             }
             Some((_, false)) => drop(self.update_member(subject, |old| old.is_superseded = true)),
@@ -247,10 +238,32 @@ impl Engine {
         } else if onset == Onset::Returns && self.incidents[&id].failing == 1 {
             self.edit(id, now, |header| header.restart_at(member.since));
         }
+
         self.absorb(id, observation, onset, now);
         self.evaluate(id, "", now);
+        self.regroup_for(id, observation, now);
+    }
 
-        let team = self.teams.of(subject, observation.monitor.as_ref());
+    /// Removes a failing subject from its incident, because it belongs in the incident `id`.
+    fn leave_for(&mut self, id: u64, observation: &Observation, now: Ms) {
+        let reason = match self.header(id).and_then(|header| header.storm) {
+            Some(_) => "collects the outages of a storm",
+            None => "has the same cause",
+        };
+        let moved = Observation {
+            text: format!("Moved to incident {id}, which {reason}"),
+            ..observation.clone()
+        };
+
+        self.update_member(&observation.subject, |old| old.record_replacement(id));
+        self.leave(&moved, MemberState::Moved, now);
+    }
+
+    /// Regroups an incident if an observed member belongs to another team.
+    fn regroup_for(&mut self, id: u64, observation: &Observation, now: Ms) {
+        let team = self
+            .teams
+            .of(&observation.subject, observation.monitor.as_ref());
         let known = self.header(id).and_then(|header| header.team.as_ref());
         if known.is_some_and(|known| *known != team) {
             self.regroup(id, now);
@@ -293,30 +306,47 @@ impl Engine {
             if header.common_hosting.as_deref() != Some(seen.hosting()) {
                 header.common_hosting = None;
             }
-            let is_worst = header.evidence.as_ref().is_none_or(|known| {
-                let (old, new) = (rank(known.verdict.known().copied()), rank(seen.verdict));
-                new > old || new == old && known.monitor == seen.subject.member_name()
-            });
-            if is_worst && seen.evidence.is_some() {
-                (header.evidence, header.later_evidence) = (seen.evidence.clone(), None);
-            } else if is_shown && !seen.lacks_evidence() {
-                header.later_evidence.clone_from(&seen.evidence);
-            }
-            // A deploy during a failure that merely continues is more likely its fix than its cause.
-            let failed_at = match onset {
-                Onset::Continues => header.latest_failure(),
-                Onset::Returns => *header.failed_at.insert(now),
-                Onset::New => now,
-            };
-            if let Some(deploy) = &seen.deploy {
-                // An alert names the deploy of the monitor that raised it, even if another is later.
-                let has_raised = onset == Onset::New && header.raised_at >= now;
-                let other =
-                    (header.deploy).take_if(|it| has_raised && it.monitor != deploy.monitor);
-                header.offer_deploy(deploy, failed_at);
-                header.deploy = header.deploy.take().or(other);
-            }
+            header.absorb_evidence(seen, is_shown);
+            header.absorb_deploy(seen, onset, now);
         });
+    }
+}
+
+impl Header {
+    /// Keeps the worst evidence, and any later one. `is_shown` is whether that is about the observed member.
+    fn absorb_evidence(&mut self, seen: &Observation, is_shown: bool) {
+        let is_worst = self.evidence.as_ref().is_none_or(|known| {
+            let (old, new) = (rank(known.verdict.known().copied()), rank(seen.verdict));
+            new > old || new == old && known.monitor == seen.subject.member_name()
+        });
+
+        if is_worst && seen.evidence.is_some() {
+            self.evidence.clone_from(&seen.evidence);
+            self.later_evidence = None;
+        } else if is_shown && !seen.lacks_evidence() {
+            self.later_evidence.clone_from(&seen.evidence);
+        }
+    }
+
+    /// Keeps the deploy that most likely caused the incident.
+    fn absorb_deploy(&mut self, seen: &Observation, onset: Onset, now: Ms) {
+        // A deploy during a failure that merely continues is more likely its fix than its cause.
+        let failed_at = match onset {
+            Onset::Continues => self.latest_failure(),
+            Onset::Returns => *self.failed_at.insert(now),
+            Onset::New => now,
+        };
+        let Some(deploy) = &seen.deploy else {
+            return;
+        };
+
+        // An alert names the deploy of the monitor that raised it, even if another is later.
+        let has_raised = onset == Onset::New && self.raised_at >= now;
+        let other = self
+            .deploy
+            .take_if(|known| has_raised && known.monitor != deploy.monitor);
+        self.offer_deploy(deploy, failed_at);
+        self.deploy = self.deploy.take().or(other);
     }
 }
 

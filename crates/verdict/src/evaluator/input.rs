@@ -2,11 +2,13 @@
 //!
 //! A *refusal* is a response in which the server denies access or rate-limits the agent.
 
+mod recording;
+
 use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
 use super::Evaluator;
-use crate::excuse::{Excuse, HostFacts, excuses_checks};
+use crate::excuse::{HostFacts, excuses_checks};
 use crate::stages::evidence::{Observation, Observations, Timing, Vote, classify};
 use crate::{Mesh, Ms, Seen};
 
@@ -51,56 +53,19 @@ impl Evaluator {
         let arrival = (index, seen, mesh, now);
         self.track_backlog(arrival, host);
 
-        let ttl = self.policy.ttl();
-        let is_cancelled =
-            matches!(seen.outcome, Outcome::Inconclusive { reason } if reason == Reason::Cancelled);
-        // Ignore expired results. A probe cancelled by an agent's shutdown leaves its votes
-        // unchanged.
-        if now.saturating_sub(seen.began) > ttl || is_cancelled {
-            // A buffered success still shows that the target has stopped singling the agent out.
-            if seen.outcome.reason().is_none()
-                && self.results.ballots.began(index) < Some(seen.began)
-            {
-                self.witnesses.singled_out.remove(agent);
-            }
-            return;
-        }
-        let is_spoilt = seen.outcome.reason() == Some(Reason::ProberInternal)
-            && Excuse::shown_by(&host)
-                .next()
-                .is_some_and(Excuse::is_sporadic);
-        if is_spoilt && self.repeat_probe(index, seen.confirms.is_some(), now) {
+        if self.is_unusable(arrival) || self.repeat_if_spoilt(arrival, &host) {
             return;
         }
 
         let observations = self.classify_unless_excused(agent, seen, mesh);
         self.record_duration(arrival, observations.as_ref());
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
-        for (level, observation) in observations.iter().flatten().enumerate() {
-            // Restarts during maintenance must not count as intermittent failures afterwards.
-            if let Some(it) = observation.filter(|_| !self.in_maintenance) {
-                self.results
-                    .record_sample(index, level, it, seen.began, http_status);
-            }
-        }
+        self.record_samples(arrival, observations.as_ref(), http_status);
         if is_overtaken {
             return observations.map_or((), |it| self.handle_overtaken(arrival, it, host));
         }
-        let results = &mut self.results;
-        results.ballots[index].record_result(&seen.outcome, now);
-        results.ballots[index].record_route(&host, seen.began);
-        results.edges.record(index, seen, now);
-        let versions = &mut results.server_versions;
-        versions.record(&mut results.ballots, index, seen, now);
-        self.confirmations.handle_result(index);
-        let view = view!(self, mesh, now);
-        self.memory.block.track(&view, index, seen, http_status);
-        self.memory.lasting_limit.track(&view, index, seen);
-        if let (Some(rule), None) = (&mut self.memory.alternative_rule, seen.confirms) {
-            rule.record(index, seen, now);
-        }
-        let backoff = &mut self.confirmations.backoff;
-        backoff.pause_if_limited(&view, index, seen);
+
+        self.record_latest(arrival, http_status, &host);
         let Some(observations) = observations else {
             let ballot = &mut self.results.ballots[index];
             ballot.unsettled_or_default().began = Some(seen.began);
