@@ -1,4 +1,4 @@
-//! Prevents a second page when new routes move a failing monitor to another incident.
+//! Prevents a second page when a failing monitor moves to another incident, as after a change of routes.
 //!
 //! A channel that receives both incidents already has an alert for that failure. On that channel,
 //! the new incident is a *guest* of the old one, its *host*: the host's alert reports the guest's
@@ -29,7 +29,7 @@ fn pointer_to(guest: &Incident) -> TimelineEntry {
         at: guest.opened_at,
         event: TimelineEvent::Note.into(),
         text: format!(
-            "This alert also covers incident {id} ({title}), which new routes have split off. \
+            "This alert also covers incident {id} ({title}), to which some of its monitors have moved. \
              To acknowledge that one: parallax incident ack {id}"
         ),
         monitor: None,
