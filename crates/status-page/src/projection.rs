@@ -25,7 +25,7 @@ pub use incidents::revised;
 pub use log::Log;
 pub use members::Members;
 pub use timeline::Timeline;
-pub use view::{Logs, View, region_state};
+pub use view::{Logs, View, region_state, served_region_state};
 
 use verdict::Ms;
 

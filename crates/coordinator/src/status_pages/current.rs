@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use api_types::status::RegionStatus;
 use model::{MonitorId, RegionState};
 use resource::StatusPageSpec;
 use resource::internal::Options;
-use status_page::internal::{Extras, region_state};
+use status_page::internal::{Extras, region_state, served_region_state};
 use status_page::{Maintenance, Page, Region, State, Text};
 use url::Url;
 
 use super::Sources;
-use crate::status::detail::DetailRequest;
+use crate::status::detail::{DetailRequest, MonitorDetail};
 
 /// Maximum number of maintenance periods on a page. The earliest are shown.
 const MAX_MAINTENANCE: usize = 20;
@@ -112,22 +113,17 @@ pub(super) async fn regions(
     let mut regions = BTreeMap::new();
     for batch in monitors.chunks(BATCH_SIZE) {
         tokio::task::coop::consume_budget().await;
-        let requests = batch.iter().map(|(monitor, _)| DetailRequest {
-            monitor: monitor.clone(),
-            twin: None,
-            with_failures: false,
-            is_brief: true,
-        });
-        let requests: Vec<_> = requests.collect();
-        let details = sources.status.details(&requests).await;
-        for ((_, state), detail) in batch.iter().zip(details) {
-            for region in detail.iter().flatten().flat_map(|detail| &detail.regions) {
+        let details = region_details(sources, batch).await;
+        for ((_, state), detail) in batch.iter().zip(&details) {
+            let Some(detail) = detail else {
+                continue;
+            };
+            for region in &detail.regions {
                 let mut names = page.regions.iter();
                 let is_same = |(id, _): &(&String, _)| id.eq_ignore_ascii_case(&region.region);
                 if let Some((_, name)) = names.find(is_same) {
-                    let own = region.state.known().map_or(RegionState::Unknown, |it| *it);
                     let shown = regions.entry(Text::new(name)).or_insert(State::Operational);
-                    *shown = region_state(*state, own).max(*shown);
+                    *shown = public_state(*state, region, detail).max(*shown);
                 }
             }
         }
@@ -136,4 +132,55 @@ pub(super) async fn regions(
     regions
         .map(|(name, state)| Region { name, state })
         .collect()
+}
+
+/// Returns each monitor's detail. It has the costly probes only if they decide a region's public state.
+async fn region_details(
+    sources: &Sources,
+    monitors: &[(MonitorId, State)],
+) -> Vec<Option<MonitorDetail>> {
+    let request = |monitor: &MonitorId, is_brief| DetailRequest {
+        monitor: monitor.clone(),
+        twin: None,
+        with_failures: false,
+        is_brief,
+    };
+    let requests = Vec::from_iter(monitors.iter().map(|(monitor, _)| request(monitor, true)));
+    let details = sources.status.details(&requests).await.into_iter();
+    let mut details = Vec::from_iter(details.map(|detail| detail.ok().flatten()));
+
+    let (mut undecided, mut requests) = (Vec::new(), Vec::new());
+    for ((monitor, state), detail) in monitors.iter().zip(&mut details) {
+        let mut regions = detail.iter().flat_map(|detail| &detail.regions);
+        if matches!(state, State::Degraded | State::PartialOutage) && regions.any(only_fails_checks)
+        {
+            requests.push(request(monitor, false));
+            undecided.push(detail);
+        }
+    }
+    for (detail, full) in undecided
+        .into_iter()
+        .zip(sources.status.details(&requests).await)
+    {
+        *detail = full.ok().flatten().or(detail.take());
+    }
+    details
+}
+
+/// Returns whether a region is degraded without an error or a problem of its path, which would be its reason.
+fn only_fails_checks(region: &RegionStatus) -> bool {
+    region.state == RegionState::Degraded && region.reason.is_none()
+}
+
+fn public_state(monitor: State, region: &RegionStatus, detail: &MonitorDetail) -> State {
+    if only_fails_checks(region) {
+        let probes = region
+            .agents
+            .iter()
+            .filter_map(|probe| detail.last_probes.get(&probe.agent));
+        return served_region_state(monitor, probes.map(|probe| &probe.outcome));
+    }
+
+    let own = region.state.known().copied();
+    region_state(monitor, own.unwrap_or(RegionState::Unknown))
 }

@@ -482,6 +482,30 @@ fn region_shows_only_confirmed_failures() {
 }
 
 #[test]
+fn a_served_region_never_shares_the_outage_of_another() {
+    use model::{CheckId, Outcome};
+    for (monitor, check, expected) in [
+        (
+            State::PartialOutage,
+            CheckId::NetCertExpiry,
+            State::Operational,
+        ),
+        (
+            State::Degraded,
+            CheckId::ContractBaseline,
+            State::Operational,
+        ),
+        (State::PartialOutage, CheckId::NetTls, State::Degraded),
+        (State::Operational, CheckId::NetTls, State::Operational),
+        (State::Outage, CheckId::NetCertExpiry, State::Outage),
+    ] {
+        let checks = vec![check];
+        let outcomes = [Outcome::Ok, Outcome::Degraded { checks }];
+        assert_eq!(served_region_state(monitor, &outcomes), expected, "{check}");
+    }
+}
+
+#[test]
 fn a_harmful_path_is_public_and_missing_votes_are_no_data() {
     for (verdict, detail, state, taken_back) in [
         (Degraded, "5d", State::Degraded, 0),

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::Incident as Internal;
-use model::RegionState;
+use model::{Outcome, RegionState};
 use resource::{ComponentSpec, StatusPageSpec};
 use verdict::Ms;
+use verdict::internal::fails_noticed_check;
 
 use super::{DAY, Gaps, Log, Members, days, incidents, time};
 use crate::{Component, Day, Page, State, Text, slugs};
@@ -98,6 +99,20 @@ impl View<'_> {
             regions: Vec::new(),
             days: Vec::new(),
         }
+    }
+}
+
+/// Returns the public state of a monitor in a region where every probe is served, but some fail checks.
+#[must_use]
+pub fn served_region_state<'a>(
+    monitor: State,
+    outcomes: impl IntoIterator<Item = &'a Outcome>,
+) -> State {
+    let is_noticed = outcomes.into_iter().any(fails_noticed_check);
+    if is_noticed && matches!(monitor, State::Degraded | State::PartialOutage) {
+        State::Degraded
+    } else {
+        region_state(monitor, RegionState::Ok)
     }
 }
 

@@ -40,6 +40,7 @@ use crate::{Ms, Policy, Seen};
 pub(crate) use addresses::{AddressResults, Addresses, report_period};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
 pub(crate) use classify::classify;
+pub use classify::fails_noticed_check;
 pub(crate) use dns::DnsAnswers;
 pub(crate) use edge::Edges;
 pub(crate) use latency::Latency;

@@ -31,6 +31,20 @@ const fn is_unnoticed(check: CheckId) -> bool {
     )
 }
 
+/// Returns whether a probe has failed a check that users notice.
+#[must_use]
+pub fn fails_noticed_check(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Degraded { checks } => {
+            checks.is_empty() || !checks.iter().copied().all(is_unnoticed)
+        }
+        Outcome::Failed(failure) => {
+            failure.class() == Class::Contract && failure.reason != Reason::ContractDrift
+        }
+        Outcome::Ok | Outcome::Inconclusive { .. } => false,
+    }
+}
+
 /// Returns the result's observations by level, or `None` if it shows nothing about the target.
 pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
     let ran = |call: &Call| seen.confirms.is_none_or(|it| it && call.is_repeatable);
@@ -48,7 +62,7 @@ pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
             return success(Checks::Certificate);
         }
         Outcome::Degraded { checks } => {
-            let is_unnoticed = !checks.is_empty() && checks.iter().copied().all(is_unnoticed);
+            let is_unnoticed = !fails_noticed_check(&seen.outcome);
             return success(failed(is_unnoticed, Harm::shown_by(checks)));
         }
         Outcome::Inconclusive { .. } => return None,
@@ -61,7 +75,7 @@ pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
         Class::Refused => Observation::Refused { step, reason },
         Class::Ours => return None,
         // The target did respond, so a contract violation only degrades it.
-        Class::Contract => return success(failed(reason == Reason::ContractDrift, None)),
+        Class::Contract => return success(failed(!fails_noticed_check(&seen.outcome), None)),
         Class::Network | Class::Http | Class::Protocol | Class::Tool => {
             Observation::Fail { step, reason }
         }
