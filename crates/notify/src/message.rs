@@ -9,6 +9,7 @@ mod other;
 mod place;
 mod problem;
 mod short;
+mod subjects;
 #[cfg(test)]
 mod tests;
 

@@ -11,6 +11,7 @@ use model::verdict::Verdict;
 
 use super::heading::{heading, recovering_since};
 use super::problem::Problem;
+use super::subjects::as_titled;
 use super::{MAX_NAMES, Message, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
@@ -29,7 +30,8 @@ pub(super) fn message(
     context: &Context,
     now: Time,
 ) -> Message {
-    let problem = Problem::of(incident, context);
+    let titled = as_titled(incident);
+    let problem = Problem::of(&titled, context);
     let is_current = change != Change::Resolved && recovering_since(change, incident).is_none();
     let cause = problem.cause().filter(|_| is_current);
     let subject = display_title(incident, |it| context.display_names.get(it).cloned());
@@ -49,12 +51,15 @@ pub(super) fn message(
         super::place::describe(&mut message, incident, context, now);
     }
 
-    message.fact("Since", &*clock(incident.since, context, now));
-    for (label, text) in course(incident, &context.facts, |time| clock(time, context, now)) {
+    message.fact("Since", &*clock(titled.since, context, now));
+    for (label, text) in course(&titled, &context.facts, |time| clock(time, context, now)) {
         message.fact(label, &*text);
     }
     message.fact("Edit", problem.edit().as_deref());
-    message.fact("Deploy", &*deploy(incident));
+    // Another member's deploy does not show that these had none.
+    if titled.deploy == incident.deploy {
+        message.fact("Deploy", &*deploy(&titled));
+    }
     message.fact("Hint", restart_hint(change, incident, context));
     if is_current && !incident.drill {
         message.fact("Next step", &*problem.next_step());

@@ -12,6 +12,7 @@ use model::Reason;
 use model::internal::phrase;
 use model::verdict::Verdict;
 
+use super::subjects::titled_members;
 use super::{Message, elapsed};
 use crate::context::{Context, is_about_path};
 
@@ -61,7 +62,7 @@ pub(super) struct Problem<'a> {
     reason: Option<Reason>,
     /// The facts about the member that the incident describes.
     facts: MemberFacts,
-    /// The latest edit that preceded a member's problem.
+    /// The latest edit that preceded the problem of a member in the title.
     edit: Option<(&'a IncidentMember, &'a MonitorEdit)>,
     /// The monitor that needs a new login.
     ended_login: Option<&'a str>,
@@ -101,7 +102,7 @@ impl<'a> Problem<'a> {
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();
         let failure = failures.find(|it| own.map_or(!has_no_error, |reason| it.reason == reason));
-        let edits = incident.members.iter().filter_map(|member| {
+        let edits = titled_members(incident).filter_map(|member| {
             Some((member, context.facts.get(&member.monitor)?.edit.as_ref()?))
         });
         Self {

@@ -8,6 +8,7 @@ use model::verdict::Verdict;
 use super::heading::{heading, recovering_since};
 use super::incident::{contacts, describe_state, identify, list_members, remaining, restart_hint};
 use super::problem::{Problem, QUOTE};
+use super::subjects::as_titled;
 use super::{MAX_NAMES, Message, clock, elapsed, place};
 use crate::context::Context;
 use crate::display_names::display_title;
@@ -35,9 +36,10 @@ pub(super) fn message(
 ) -> Message {
     let news = context.news.as_ref().filter(|_| change == Change::Updated);
     let focus = news.and_then(|news| news.focus(incident, context));
+    let titled = as_titled(incident);
     let (lead, lead_context) = focus
         .as_ref()
-        .map_or((incident, context), |(lead, own)| (lead, own));
+        .map_or((&*titled, context), |(lead, own)| (lead, own));
 
     let problem = Problem::of(lead, lead_context);
     let is_current = change != Change::Resolved && recovering_since(change, incident).is_none();

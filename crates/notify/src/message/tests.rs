@@ -1,7 +1,7 @@
 //! The parts of a message that come from a failed probe.
 
 use api_types::failures::IncidentFailure;
-use api_types::incidents::Incident;
+use api_types::incidents::{Incident, MemberState};
 use model::{Reason, Step};
 use serde_json::json;
 
@@ -110,7 +110,7 @@ fn a_new_baseline_is_not_called_a_recovery() {
     let mut incident = Box::new(incident("new_baseline", "X"));
     incident.state = api_types::incidents::IncidentState::Resolved.into();
     incident.resolved_at = Some(Time::default());
-    incident.members[0].state = api_types::incidents::MemberState::Recovered.into();
+    incident.members[0].state = MemberState::Recovered.into();
     incident.members[0].reason = Some("new_baseline".to_owned());
     assert!(!Context::default().has_recovered(&DigestEntry::of(&incident)));
     let change = Change::Resolved;
@@ -255,7 +255,7 @@ fn the_wording_of_a_summary_decides_neither_the_resolution_nor_the_colour() {
             let mut ended = incident("server_5xx", summary);
             ended.state = api_types::incidents::IncidentState::Resolved.into();
             ended.resolved_at = Some(Time::default());
-            ended.members[0].state = api_types::incidents::MemberState::Recovered.into();
+            ended.members[0].state = MemberState::Recovered.into();
             let facts = context(json!({ "facts": { "docs": { "ended_by_edit": is_edited } } }));
             let (message, found) = report(Change::Resolved, ended, &facts);
             assert_eq!(
@@ -272,7 +272,7 @@ fn an_approval_names_its_author_and_is_not_a_recovery() {
     let mut ended = incident("contract_drift", "X");
     ended.state = api_types::incidents::IncidentState::Resolved.into();
     ended.resolved_at = Some(Time::default());
-    ended.members[0].state = api_types::incidents::MemberState::Recovered.into();
+    ended.members[0].state = MemberState::Recovered.into();
     let approved = json!({ "at": Time::default(), "actor": "ana" });
     let facts = json!({ "docs": { "ended_by_edit": true, "approved": approved } });
 
@@ -369,5 +369,35 @@ fn an_outage_names_its_address_and_counts_each_error() {
         "HTTP 500 from the server for 2 agents (eu, us); HTTP 502 from the gateway for 1 agent (ap)",
     ] {
         assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn an_update_cites_no_edit_deploy_or_start_of_a_monitor_that_its_title_omits() {
+    let at = |minute: u64| Time::from_unix_ms(minute * 60_000);
+    let mut shared = incident("server_5xx", "X");
+    shared.members[0].reason = shared.reason.clone();
+    let mut stats = shared.members[0].clone();
+    stats.monitor = "stats".to_owned();
+    stats.since = at(10);
+    shared.members[0].since = at(15);
+    shared.members.push(stats);
+    shared.monitors.push("stats".to_owned());
+    shared.since = at(10);
+    let deploy = json!({ "id": 1, "monitor": "stats", "kind": "rollback", "at": at(9) });
+    shared.deploy = serde_json::from_value(deploy).unwrap();
+    let context = context(json!({ "facts": { "stats": { "edit": { "at": at(8) } } } }));
+
+    for (state, is_cited) in [
+        (MemberState::Failing, true),
+        (MemberState::Recovered, false),
+    ] {
+        shared.members[1].state = state.into();
+        for build in [short::message, incident::message] {
+            let facts = build(Change::Updated, &shared, &context, at(20)).facts;
+            let text = format!("{facts:?}");
+            let cited = ["stats was edited", "rollback", "00:10"].map(|words| text.contains(words));
+            assert_eq!(cited, [is_cited; 3], "{text}");
+        }
     }
 }
