@@ -323,6 +323,28 @@ fn source_files_are_short() {
     }
 }
 
+/// The imports at the top of a file then show what it takes from other crates' private interfaces.
+#[test]
+fn internal_items_are_imported() {
+    for file in files(&root().join("crates"), &["rs"]) {
+        if file.ends_with("tests.rs") || file.iter().rev().take(4).any(|part| part == "tests") {
+            continue;
+        }
+
+        let text = std::fs::read_to_string(&file).unwrap();
+        let code = text.lines().take_while(|line| *line != "#[cfg(test)]");
+        for line in code.map(str::trim_start) {
+            let is_allowed =
+                line.starts_with("//") || line.split(' ').take(2).any(|word| word == "use");
+            assert!(
+                is_allowed || !line.contains("::internal::"),
+                "{}: import the internal item in `{line}`",
+                file.display()
+            );
+        }
+    }
+}
+
 #[test]
 fn no_file_has_unfinished_work_or_machine_paths() {
     // Split so that this file does not contain what it forbids.

@@ -13,6 +13,7 @@ mod renewal;
 
 use std::sync::Arc;
 
+use model::internal::agent_capabilities;
 use rpc::internal::v1;
 use rpc::internal::v1::evidence_service_client::EvidenceServiceClient;
 use rpc::internal::v1::schedule_service_client::ScheduleServiceClient;
@@ -23,6 +24,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
+use trace::internal::IS_SUPPORTED;
 use vault::Recipient;
 
 use crate::builder::Settings;
@@ -209,13 +211,11 @@ impl Link {
             runs_on_demand: true,
             peer_port: self.peer_port.into(),
             name_servers: resolvers::upstream_addresses(&self.route.dialer.current_name_servers()),
-            traces: trace::internal::IS_SUPPORTED && self.config.probe_proxy.is_none(),
+            traces: IS_SUPPORTED && self.config.probe_proxy.is_none(),
             renews: true,
             sealing_key: sealing_key.to_vec(),
             shows_certificates: true,
-            probe_options: model::internal::agent_capabilities()
-                .map(str::to_owned)
-                .collect(),
+            probe_options: agent_capabilities().map(str::to_owned).collect(),
         };
         let message = Some(v1::watch_request::Message::Hello(hello));
         // The queue is new, so it cannot be full.

@@ -5,6 +5,7 @@ use std::path::Path;
 use dial::Dialer;
 use dial::internal::EgressProxy;
 use model::Report;
+use probe::internal::ignored_proxy_variable;
 
 /// An HTTP proxy for probes, canaries and requests to authorization servers.
 #[derive(Debug, Clone)]
@@ -52,7 +53,7 @@ impl ProbeProxy {
 
 /// Adds a hint to the report of a probe that may have failed because it did not use a proxy.
 pub(crate) fn add_hint(report: &mut Report) {
-    if let Some(variable) = probe::internal::ignored_proxy_variable(report) {
+    if let Some(variable) = ignored_proxy_variable(report) {
         let hint = format!("; the agent ignores {variable} without --probe-proxy env");
         report.summary += &hint;
         let failed = report.steps.iter_mut().filter(|step| step.reason.is_some());

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use dial::internal::LocalFailure;
+use dial::internal::{LocalFailure, lacks_route};
 use model::{Report, Step};
 use rpc::internal::v1::PreviousRoute;
 
@@ -63,7 +63,7 @@ impl Reached {
         });
         Self {
             monitors: entries.collect(),
-            lacks_route: dial::internal::lacks_route,
+            lacks_route,
         }
     }
 

@@ -7,10 +7,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::check::CheckId;
+use model::internal::lacks_legacy_era;
 use model::report::{CheckReport, Tls};
 use model::{Outcome, Report, Step, TraceId};
 use probe::internal::{Readings, check_naming_clients};
-use rpc::internal::{convert, v1};
+use rpc::internal::{
+    attach_failing_part, attach_lifetime, convert, result_check as result_check_message, v1,
+};
 use rpc::limits;
 
 pub(crate) use latency::{LatencyWindows, latencies};
@@ -86,10 +89,10 @@ pub(crate) fn outcome(
         record.result_check = result_check(report, readings);
     }
     convert::outcome_into(&report.outcome, &mut record);
-    rpc::internal::attach_lifetime(&mut record, report);
+    attach_lifetime(&mut record, report);
     let is_limited = report.outcome.reason() == Some(model::Reason::RateLimited);
     record.states_quota = is_limited.then_some(readings.is_own_limit);
-    rpc::internal::attach_failing_part(&mut record, report);
+    attach_failing_part(&mut record, report);
     if report.outcome != Outcome::Ok {
         let detail = record.detail.insert(detail(report));
         if let Some(address) = timing::unreachable_address(report, readings) {
@@ -133,7 +136,7 @@ pub(crate) fn raw_failure(failure: &model::Failure, summary: &str) -> v1::RawFai
 fn result_check(report: &Report, readings: &Readings) -> Option<v1::ResultCheck> {
     let errors = readings.results.errors();
     let is_complete = report.outcome.reason().is_none() && readings.results.count() > 0;
-    (is_complete || !errors.is_empty()).then(|| rpc::internal::result_check(errors))
+    (is_complete || !errors.is_empty()).then(|| result_check_message(errors))
 }
 
 /// Extracts the responder (server, instance and CDN edge) from a report.
@@ -240,7 +243,7 @@ fn note(report: &Report) -> Option<String> {
         CheckId::SseIdle,
     ];
     violation(&report.checks, &shown)
-        .or_else(|| model::internal::lacks_legacy_era(report).then(|| ONLY_MODERN.to_owned()))
+        .or_else(|| lacks_legacy_era(report).then(|| ONLY_MODERN.to_owned()))
 }
 
 /// Returns the check that explains a degraded probe, or the ID of the check that fails a probe.

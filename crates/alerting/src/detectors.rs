@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use assessment::internal::{Closure, Concern};
 use incident::internal::{Engine, Topic, Update};
 use incident::{Ms, Observation, Signal, Subject};
+use model::internal::ERROR_RESULT;
 use model::verdict::Verdict;
 
 use crate::facts::Facts;
@@ -107,7 +108,7 @@ impl Detection {
             Topic::of(&subject),
             Topic::Monitor(_, Concern::ErrorResults)
         );
-        let reason = is_about_results.then_some(model::internal::ERROR_RESULT);
+        let reason = is_about_results.then_some(ERROR_RESULT);
         let mut seen = Observation::new(subject, Signal::Clear, facts.now());
         // Any other verdict belongs to another incident.
         seen.verdict = state

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use api_types::failures::IncidentDetail;
 use incident::Ms;
-use notify::internal::{HeartbeatGate, Unready, Watched, pause_routing, resume_routing, unready};
+use notify::internal::{
+    HeartbeatGate, Unready, Watched, pause_routing, resume_routing, rewind as rewind_outbox,
+    unready,
+};
 use notify::outbox::Outbox;
 use resource::ResourceSet;
 
@@ -37,7 +40,7 @@ impl Pager {
     /// Notices a clock that was set back. Call this before any other input.
     pub fn handle_clock(&mut self, now: Ms) {
         if std::mem::replace(&mut self.latest, now) > now {
-            notify::internal::rewind(&mut self.outbox, now);
+            rewind_outbox(&mut self.outbox, now);
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use api_types::incidents::IncidentSeverity;
 use incident::internal::{Engine, Ignorable, TeamRule, member_name};
 use incident::{MINUTE, Ms, Subject};
+use notify::internal::{recipients, team as team_of};
 use resource::{ChannelType, ResourceSet};
 use verdict::internal::AccessHistory;
 
@@ -83,9 +84,8 @@ impl Tracker {
             self.engine.set_storm_channels(routers, pagers);
             self.engine
                 .set_warning_channels(warning_channels(Arc::clone(&resources)));
-            let rule: TeamRule = Arc::new(move |kind, monitor, labels| {
-                notify::internal::team(&resources, kind, monitor, labels)
-            });
+            let rule: TeamRule =
+                Arc::new(move |kind, monitor, labels| team_of(&resources, kind, monitor, labels));
             self.engine.set_teams(rule, now);
         }
     }
@@ -198,7 +198,7 @@ impl Tracker {
 /// is listed with its delay, because it cannot replace an earlier message to the same channel.
 fn warning_channels(resources: Arc<ResourceSet>) -> TeamRule {
     Arc::new(move |kind, monitor, labels| {
-        notify::internal::recipients(&resources, kind, monitor, labels)
+        recipients(&resources, kind, monitor, labels)
             .into_iter()
             .filter(|recipient| recipient.min_severity == IncidentSeverity::Warning)
             .map(|recipient| match recipient.after {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::internal::failure as failure_phrase;
 use model::{Reason, Step};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -191,9 +192,7 @@ impl IncidentFailure {
     #[must_use]
     pub fn headline(&self) -> String {
         let mut headline = match self.reason.known() {
-            Some(reason) => {
-                model::internal::failure(*reason, self.http_status, self.step.known().copied())
-            }
+            Some(reason) => failure_phrase(*reason, self.http_status, self.step.known().copied()),
             None => self.reason.to_string(),
         };
         let code = self.rpc_code.map(|code| format!("code {code}"));

@@ -1,5 +1,6 @@
 //! Deploy gates, which decide from probes whether a version is promoted or rolled back.
 
+use model::internal::deserialize_warmup;
 use model::monitor::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
 use model::{MonitorId, Period};
 use schemars::JsonSchema;
@@ -36,7 +37,7 @@ pub struct GateRequest {
     pub expect_version: Option<String>,
     /// Time at the start in which results are ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "model::internal::deserialize_warmup")]
+    #[serde(deserialize_with = "deserialize_warmup")]
     pub warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
 //! The requests that Flagger, Argo CD and Flux send. Unknown fields are ignored, because the
 //! controllers add fields in new releases.
 
+use model::internal::deserialize_warmup;
 use model::{MonitorId, Period};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -40,7 +41,7 @@ pub struct FlaggerMetadata {
     #[serde(default)]
     pub expect_version: Option<String>,
     /// Time at the start in which results are ignored.
-    #[serde(default, deserialize_with = "model::internal::deserialize_warmup")]
+    #[serde(default, deserialize_with = "deserialize_warmup")]
     pub warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting.
     #[serde(default, rename = "for")]

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use model::MonitorId;
 use model::monitor::FieldChange;
+use resource::internal::take_options;
 use resource::{ChannelSpec, Kind, RouteSpec, SloSpec, StatusPageSpec};
 use schemars::JsonSchema;
 use serde::de::Error as _;
@@ -49,7 +50,7 @@ fn known_fields<'de, D: Deserializer<'de>, S: Deserialize<'de>>(from: D) -> Resu
     let mut spec = Value::deserialize(from)?;
     S::deserialize(spec.clone()).or_else(|_| {
         for &kind in Kind::ALL {
-            resource::internal::take_options(kind, &mut spec);
+            take_options(kind, &mut spec);
         }
         S::deserialize(spec).map_err(D::Error::custom)
     })

@@ -1,5 +1,6 @@
 //! When an episode starts, and whether its end is a recovery.
 
+use model::internal::ERROR_RESULT;
 use model::verdict::Verdict;
 use verdict::internal::{Cause, Explanations, RuleId};
 use verdict::{Ms, Transition};
@@ -46,7 +47,7 @@ impl Closure {
     /// before any new probe has run.
     #[must_use]
     pub fn text_for(self, reason: Option<&str>) -> &'static str {
-        if self == Self::Edited && reason == Some(model::internal::ERROR_RESULT) {
+        if self == Self::Edited && reason == Some(ERROR_RESULT) {
             return "the monitor was edited, and a page replaces this warning if its new probes fail";
         }
         self.text()

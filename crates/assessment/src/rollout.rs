@@ -3,11 +3,12 @@
 use api_types::Time;
 use api_types::rollout::Rollout;
 use verdict::Ms;
+use verdict::internal::Rollout as VersionRollout;
 
 use crate::title::names;
 
 /// Converts what the evaluator has found. `wall` converts its times to milliseconds since the Unix epoch.
-pub fn rollout_of(found: verdict::internal::Rollout, wall: impl Fn(Ms) -> Ms) -> Rollout {
+pub fn rollout_of(found: VersionRollout, wall: impl Fn(Ms) -> Ms) -> Rollout {
     let mut rollout = Rollout::default();
     rollout.behind = found.behind;
     rollout.earlier_versions = found.earlier_versions;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use api_types::rollout::Rollout;
+use model::internal::login;
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
 use verdict::internal::{
@@ -276,7 +277,7 @@ impl Assessment {
             error,
             part: match scope.strip_prefix("tool ") {
                 Some(tool) => Part::Tool(tool.to_owned()),
-                None if scope == model::internal::login::SCOPE => Part::Login,
+                None if scope == login::SCOPE => Part::Login,
                 None => Part::Whole,
             },
             place: Place::at_edges_of(scope),

@@ -2,7 +2,7 @@
 
 use model::verdict::Verdict;
 use verdict::Transition;
-use verdict::internal::{Explanations, RuleId};
+use verdict::internal::{Explanations, RuleId, is_refusal as is_refusal_reason};
 
 use crate::access::{Access, Answer, Credential, is_refusal, is_serving};
 use crate::grade::is_challenge;
@@ -108,7 +108,7 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
         // Its reason can be that of the failures too.
         (_, true) if RuleId::UnsteadyChallenge.decided(&current.evidence) && was_challenged => {
             let is_other_refusal =
-                verdict::internal::is_refusal(current.reason.as_deref()) && !is_challenge(current);
+                is_refusal_reason(current.reason.as_deref()) && !is_challenge(current);
             if is_other_refusal {
                 Answer::Other
             } else {

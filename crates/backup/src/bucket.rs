@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use dial::internal::EgressProxy;
 use dial::{Dialer, DialerOptions, Origin, TlsOptions};
 use fetch::{Answer, Fetch, FetchError, fetch};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -78,7 +79,7 @@ const PROXY_VARIABLE: &str = "PARALLAX_OUTBOUND_PROXY";
 fn with_proxy(dialer: Dialer, variable: impl Fn(&str) -> Option<String>) -> Result<Dialer, String> {
     match variable(PROXY_VARIABLE).as_deref().map(str::trim) {
         None | Some("" | "none") => Ok(dialer),
-        Some(setting) => Ok(dial::internal::EgressProxy::parse(setting, variable)?.attach(dialer)),
+        Some(setting) => Ok(EgressProxy::parse(setting, variable)?.attach(dialer)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api_types::internal::StatusDetail;
 use model::report::{CheckReport, Connection, SCHEMA_VERSION, ServerInfo, StepReport};
 use model::{CheckId, Era, Outcome, Phase, Report, Revision, Severity, Step, Transport};
 
@@ -109,7 +110,7 @@ pub(crate) fn parse<T: serde::de::DeserializeOwned>(json: &serde_json::Value) ->
 }
 
 /// Returns a recorded status, with `fields` in place of its own.
-pub(crate) fn status_with(fields: &serde_json::Value) -> api_types::internal::StatusDetail {
+pub(crate) fn status_with(fields: &serde_json::Value) -> StatusDetail {
     let mut status = response("monitors/docs/status");
     for (name, value) in fields.as_object().unwrap() {
         status[name] = value.clone();

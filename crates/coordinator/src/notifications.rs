@@ -16,7 +16,10 @@ use alerting::internal::Pager;
 use api_types::deliveries::{ChannelHealth, ChannelState, ChannelTest, Delivery, DeliveryList};
 use api_types::failures::IncidentDetail;
 use futures_util::future::BoxFuture;
-use notify::internal::Timing;
+use notify::internal::{
+    Alarm, Timing, announced_revision as revision_announced_by, channel_alarms, set_time_zone,
+    set_unreadable_channels,
+};
 use notify::internal::{Unready, Watched};
 pub(crate) use notify::outbox::DeliveryFilter;
 use notify::outbox::{ChannelStats, Dispatch};
@@ -110,7 +113,7 @@ impl Notifier {
         let definitions = Arc::clone(resources);
         let mut resources = resources.subscribe();
         let mut pager = Pager::new(Arc::clone(&resources.borrow_and_update()), link_base);
-        notify::internal::set_unreadable_channels(&mut pager.outbox, unreadable);
+        set_unreadable_channels(&mut pager.outbox, unreadable);
         Timing::of(&mut pager.outbox).weekly_routes = weekly_routes(&definitions);
         storage::restore(store, &mut pager.outbox, unix_ms(wall)).await?;
         Ok(Self {
@@ -170,7 +173,7 @@ impl Notifier {
 
     /// Returns the latest revision of an incident that a message has described.
     pub(crate) fn announced_revision(&self, incident: u64) -> Option<u64> {
-        notify::internal::announced_revision(&self.lock().pager.outbox, incident)
+        revision_announced_by(&self.lock().pager.outbox, incident)
     }
 
     /// Returns a page of deliveries, newest first.
@@ -184,8 +187,8 @@ impl Notifier {
     }
 
     /// Returns the reasons why channels cannot be paged.
-    pub(crate) fn alarms(&self) -> Vec<notify::internal::Alarm> {
-        notify::internal::channel_alarms(&self.lock().pager.outbox, self.now())
+    pub(crate) fn alarms(&self) -> Vec<Alarm> {
+        channel_alarms(&self.lock().pager.outbox, self.now())
     }
 
     /// Returns why the heartbeat is withheld, if it is. This can read all `monitors`.
@@ -213,7 +216,7 @@ impl Notifier {
             .definitions
             .options(resource::Kind::Channel, &dispatch.channel.name);
         if let Some(zone) = &options.time_zone {
-            notify::internal::set_time_zone(dispatch, zone);
+            set_time_zone(dispatch, zone);
         }
     }
 

@@ -19,7 +19,7 @@ use alerting::internal::SloAlerts;
 use api_types::Time;
 use api_types::slos::{BurnAlert, CheckedSlo, SloStatus};
 use parking_lot::Mutex;
-use slo::internal::{Staleness, is_countable, staleness};
+use slo::internal::{Alerts, Staleness, is_countable, staleness};
 use slo::{Month, Series};
 use store::{DynStore, Store as _, StoreError};
 use verdict::Ms;
@@ -73,7 +73,7 @@ struct Tracked {
     series: Series,
     /// The selected monitors that exist, in name order.
     monitors: Arc<[String]>,
-    pager: slo::internal::Alerts,
+    pager: Alerts,
     alerts: Vec<BurnAlert>,
 }
 
@@ -86,7 +86,7 @@ impl Tracked {
         let mut open = head.alerting.clone();
         open.extend(legacy.map(|(monitor, _)| (monitor, true)));
         Self {
-            pager: slo::internal::Alerts::restore(open, now / 1000),
+            pager: Alerts::restore(open, now / 1000),
             head,
             ..Self::default()
         }

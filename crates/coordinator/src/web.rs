@@ -36,6 +36,7 @@ mod visit;
 
 use std::sync::Arc;
 
+use api_types::internal::CLIENT_DOCUMENT_PATH;
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Redirect;
@@ -79,10 +80,7 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         )
         .route("/ui/ack", get(ack::show).post(ack::submit))
         .route("/ui/sso", get(sso::begin))
-        .route(
-            api_types::internal::CLIENT_DOCUMENT_PATH,
-            get(setup::oauth::client_document),
-        )
+        .route(CLIENT_DOCUMENT_PATH, get(setup::oauth::client_document))
         .route(CALLBACK_PATH, get(sso::finish))
         .route_layer(anonymous);
     session_routes()

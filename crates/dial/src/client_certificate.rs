@@ -12,6 +12,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{AlertDescription, Error, SignatureScheme};
+use x509::internal::certified_key;
 
 use crate::options::{ClientIdentity, SetupError};
 use crate::verify;
@@ -68,7 +69,7 @@ impl Identity {
         let key = PrivateKeyDer::from_pem_slice(key);
         let key = key.map_err(|_| of_key("no PEM private key found"))?;
         let provider = rustls::crypto::aws_lc_rs::default_provider();
-        let certified = x509::internal::certified_key(chain, key, &provider);
+        let certified = certified_key(chain, key, &provider);
         let certified = certified.map_err(|error| {
             if matches!(error, Error::InconsistentKeys(_)) {
                 return of_key("the key does not match the first certificate");

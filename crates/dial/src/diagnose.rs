@@ -11,7 +11,7 @@ use model::internal::long_duration;
 use model::report::CertificateFault as Fault;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error};
-use x509::internal::{Client, Rejection, RejectionKind, Unsupported};
+use x509::internal::{Client, Rejection, RejectionKind, Unsupported, common_names, verify_host};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry::OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -289,10 +289,10 @@ fn wrong_name(
     own: &X509Certificate<'_>,
     name: &ServerName<'_>,
 ) -> Option<(Fault, String)> {
-    x509::internal::verify_host(leaf, name, Client::Https).err()?;
+    verify_host(leaf, name, Client::Https).err()?;
     let mut names = crate::verify::names(own);
     if names.is_empty() {
-        names = x509::internal::common_names(leaf);
+        names = common_names(leaf);
         if names.iter().any(|common| *common == name.to_str()) {
             let description = format!(
                 "the certificate has {} only as its common name, but clients require an IP \

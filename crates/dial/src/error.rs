@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use model::Reason;
+use model::internal::without_error_number;
 use model::report::Tls;
 
 use crate::resolve::Resolution;
@@ -27,7 +28,7 @@ impl DialError {
     pub(crate) fn new(reason: Reason, detail: impl Into<String>) -> Self {
         Self {
             reason,
-            detail: model::internal::without_error_number(&detail.into()),
+            detail: without_error_number(&detail.into()),
             address: None,
             resolution: None,
             tls: None,

@@ -4,6 +4,8 @@ use std::path::Path;
 
 use hickory_resolver::net::NetError;
 
+#[cfg(not(target_os = "linux"))]
+use crate::internal::TcpStats;
 use crate::resolve::sources::Servers;
 
 /// On macOS, `resolv.conf` lacks the name servers of a VPN.
@@ -13,6 +15,6 @@ pub(crate) const fn default_servers(_: &Path) -> Result<Servers, NetError> {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(crate) const fn tcp_stats(_: std::os::fd::BorrowedFd<'_>) -> Option<crate::internal::TcpStats> {
+pub(crate) const fn tcp_stats(_: std::os::fd::BorrowedFd<'_>) -> Option<TcpStats> {
     None
 }

@@ -7,7 +7,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error};
-use x509::internal::{Chain, Client, Sent, Trusted, Verified};
+use x509::internal::{Chain, Client, Sent, Trusted, Verified, verify as verify_chain};
 
 use crate::chain_cache::{ChainCache, Digest};
 use crate::system_roots::SystemRoots;
@@ -92,7 +92,7 @@ impl Trust {
         };
         let system = self.system.current();
         let verified = match (
-            x509::internal::verify(chain, &self.added.clone().and(&system.certificates)),
+            verify_chain(chain, &self.added.clone().and(&system.certificates)),
             &system.built_in,
         ) {
             (Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)), Some(roots)) => {

@@ -2,6 +2,7 @@
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use assessment::internal::{Cause, is_refusal, is_serving};
+use model::internal::pages_on_refusal;
 use model::verdict::Verdict;
 
 use crate::engine::Engine;
@@ -50,8 +51,8 @@ impl Engine {
         names.retain(|name| member(name).is_none_or(|(_, it)| !is_paging(it)));
         let may_change = |member: &Member| {
             let labels = member.monitor.as_ref().map(|info| &info.labels);
-            let may_escalate = now < member.observed_at + DEPLOY_WINDOW
-                || labels.is_some_and(model::internal::pages_on_refusal);
+            let may_escalate =
+                now < member.observed_at + DEPLOY_WINDOW || labels.is_some_and(pages_on_refusal);
             let is_warning = member.verdict.is_some_and(is_refusal) && !is_paging(member);
             member.state == MemberState::Failing
                 && (awaits_issuer(member) || is_warning && may_escalate)

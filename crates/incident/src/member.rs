@@ -6,6 +6,8 @@ mod onset;
 use std::collections::BTreeSet;
 
 use api_types::incidents::{IncidentSeverity, MemberState};
+use assessment::internal::WHOLE_MESH;
+use model::internal::login;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
@@ -251,12 +253,12 @@ impl Member {
 
 fn scope(details: &Details) -> &str {
     if details.is_about_issuer() {
-        return model::internal::login::SCOPE;
+        return login::SCOPE;
     }
     details
         .scope
         .as_deref()
-        .filter(|it| *it != assessment::internal::WHOLE_MESH)
+        .filter(|it| *it != WHOLE_MESH)
         .unwrap_or(WHOLE)
 }
 

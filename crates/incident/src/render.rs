@@ -10,6 +10,7 @@ use api_types::incidents::{
 };
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Part, names};
+use model::internal::hosted;
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
@@ -228,7 +229,7 @@ fn title(header: &Header, leading: &[Described<'_>], all: &[Described<'_>]) -> S
         && header.is_hosting_outage
         && servers.len() > 1
     {
-        let place = model::internal::hosted(hosting);
+        let place = hosted(hosting);
         title += &format!(" ({} servers {place})", servers.len());
     }
     let is_affected = |member: &Member| match header.resolved_at {

@@ -6,7 +6,8 @@ use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity, Wit
 use api_types::internal::differing_errors;
 use api_types::member_facts::{FailingCount, MemberFacts};
 use assessment::internal::{
-    Alert, Assessment, Cause, Impact, Lockout, Part, is_path, is_refusal, place_name, sides,
+    Alert, Assessment, CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Impact, Lockout, Part,
+    RENEWAL_LIMITED, ahead_sentence, is_path, is_refusal, place_name, sides, uplink_agent,
 };
 use model::internal::failure;
 use model::verdict::Verdict;
@@ -186,7 +187,7 @@ impl VerdictChange {
             headline,
             summary,
             reason: if it.cause == Cause::RenewalLimited {
-                Some(assessment::internal::RENEWAL_LIMITED.to_owned())
+                Some(RENEWAL_LIMITED.to_owned())
             } else {
                 self.reason.clone()
             },
@@ -270,7 +271,7 @@ pub fn member_facts(
     } else if it.cause == Cause::LoginEnded {
         issuer_error.unwrap_or_default().to_owned()
     } else if let Some(rollout) = &it.rollout {
-        assessment::internal::ahead_sentence(rollout)
+        ahead_sentence(rollout)
     } else if let Some(share) = change.share(it) {
         join(&share, remark)
     } else if change.counted_error().is_some() {
@@ -330,17 +331,17 @@ impl Details {
 
     /// Returns whether the problem is an agent's, so that its headline is the whole title.
     pub(crate) fn is_about_uplink(&self) -> bool {
-        assessment::internal::uplink_agent(self.scope.as_deref()).is_some()
+        uplink_agent(self.scope.as_deref()).is_some()
     }
 
     /// Returns whether only the tool list degrades the monitor.
     pub(crate) fn is_about_tools(&self) -> bool {
-        self.scope.as_deref() == Some(assessment::internal::CONTRACT_SCOPE)
+        self.scope.as_deref() == Some(CONTRACT_SCOPE)
     }
 
     /// Returns whether only an expiring certificate degrades the monitor.
     pub(crate) fn is_certificate_check(&self) -> bool {
-        self.scope.as_deref() == Some(assessment::internal::CERTIFICATE_SCOPE)
+        self.scope.as_deref() == Some(CERTIFICATE_SCOPE)
     }
 
     /// Returns whether this is the scan's warning about a certificate, and not about a credential.

@@ -8,6 +8,7 @@ use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SingleCertAndKey;
+use x509::internal::certified_key;
 
 /// A listener's active TLS configuration, which can be replaced at runtime. New connections use the
 /// new configuration and open connections are unaffected. Clones share their state.
@@ -73,7 +74,7 @@ pub fn from_files(certificate: &Path, key: &Path, alpn: &[&str]) -> Result<Serve
     let secret = PrivateKeyDer::from_pem_slice(&pem);
     let secret = secret.map_err(|error| key_error(error.to_string()))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let certified = x509::internal::certified_key(chain, secret, &provider);
+    let certified = certified_key(chain, secret, &provider);
     let builder = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| certificate_error(error.to_string()))?;

@@ -10,6 +10,7 @@ mod tests;
 use std::io::Cursor;
 
 use model::expect::Assertion;
+use model::internal::wrapped_text;
 use serde_json::{Value, json};
 
 use crate::Findings;
@@ -79,7 +80,7 @@ impl CallResult {
             starts_with_text: result["content"][0]["text"].is_string(),
             is_cut: room == 0,
             is_cut_json: room == 0 && last.is_some_and(is_json),
-            is_wrapped: model::internal::wrapped_text(result).is_some(),
+            is_wrapped: wrapped_text(result).is_some(),
             structured: result
                 .get("structuredContent")
                 .filter(|value| !value.is_null())

@@ -9,7 +9,7 @@ mod signatures;
 mod wording;
 
 use http::StatusCode;
-use model::internal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
+use model::internal::{QUOTA_MARK, is_aimed_at_caller, response, states_quota};
 use model::{CheckId, Reason, Step};
 use regex::bytes::{Regex, RegexBuilder};
 use url::Url;
@@ -228,7 +228,7 @@ pub(crate) fn describe_error(error: &RpcError) -> String {
     let code = error
         .code
         .map_or_else(|| "without a code".to_owned(), |code| code.to_string());
-    let cause = model::internal::response::cause_in(&error.data);
+    let cause = response::cause_in(&error.data);
     let cause = cause.filter(|it| !error.message.contains(it));
     let text = cause.map_or_else(
         || error.message.clone(),

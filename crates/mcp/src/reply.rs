@@ -10,6 +10,7 @@ mod size_limit;
 
 use std::time::Duration;
 
+use model::internal::response::quote;
 use model::{CheckId, Reason, Step};
 
 use crate::classify::looks_like_html;
@@ -362,6 +363,6 @@ impl Reader {
 
     /// Returns the escaped start of the body.
     fn excerpt(&self) -> String {
-        model::internal::response::quote(&self.body, 160)
+        quote(&self.body, 160)
     }
 }

@@ -41,6 +41,7 @@ mod workarounds;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
+use model::internal::PathBudget;
 use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
 use serde_json::Value;
 
@@ -93,7 +94,7 @@ pub struct Sequence {
     /// Values captured from tool results for use in later calls.
     captured: BTreeMap<String, Value>,
     skips: captures::Skips,
-    path_budget: model::internal::PathBudget,
+    path_budget: PathBudget,
     /// Pending requests of the `origin` or `strict` step.
     trials: VecDeque<strict::Trial>,
     /// Whether to skip all trials, after a rate limit, the total timeout or a rejected `ping`.

@@ -7,7 +7,7 @@ use api_types::deploys::Deploy;
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
-use assessment::internal::Cause;
+use assessment::internal::{Cause, is_path, regional_sides};
 use model::internal::response::fingerprint;
 use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
@@ -57,7 +57,7 @@ pub(crate) struct Context {
 
 /// Returns whether an incident is about a path that is slow or loses packets for only some agents.
 pub(crate) fn is_about_path(incident: &Incident) -> bool {
-    assessment::internal::is_path(incident.reason.as_deref(), incident.scope.as_deref())
+    is_path(incident.reason.as_deref(), incident.scope.as_deref())
 }
 
 impl Context {
@@ -131,7 +131,7 @@ impl Context {
         }
         let mut kinds = BTreeSet::new();
         // A regional alert names the address of each monitor.
-        let is_regional = assessment::internal::regional_sides(seen).is_some();
+        let is_regional = regional_sides(seen).is_some();
         failures.retain(|it| kinds.insert((kind(it), is_regional.then_some(it.address))));
         Self {
             failures: failures.into_iter().take(MAX_FAILURES).cloned().collect(),

@@ -4,6 +4,7 @@ use api_types::deploys::Deploy;
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 use api_types::incidents::Incident;
+use api_types::internal::is_closed_without_recovery;
 use serde::{Deserialize, Serialize};
 
 use crate::legacy::CLOSED;
@@ -180,7 +181,7 @@ impl DigestEntry {
     #[must_use]
     pub fn of(incident: &Incident) -> Self {
         let mut title = incident.title.clone();
-        if api_types::internal::is_closed_without_recovery(incident) {
+        if is_closed_without_recovery(incident) {
             title += CLOSED;
         }
         Self {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use model::internal::backoff as backoff_delay;
+
 /// Delay after the first failure. It doubles with each further one.
 const FIRST_DELAY: Duration = Duration::from_secs(5);
 /// With a request's time limit, this lets a message arrive within two minutes of a receiver's return.
@@ -100,7 +102,7 @@ pub fn retry_delay(
         jitter.clamp(0.0, 1.0)
     };
     // The jitter adds up to a quarter, so the longest delay starts at four fifths of the maximum.
-    let doubled = model::internal::backoff(FIRST_DELAY, MAX_DELAY * 4 / 5, failures);
+    let doubled = backoff_delay(FIRST_DELAY, MAX_DELAY * 4 / 5, failures);
     let backoff = doubled.mul_f64(1.0 + jitter / 4.0);
     Some(backoff.max(after.unwrap_or_default().min(MAX_RETRY_AFTER)))
 }

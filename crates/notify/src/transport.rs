@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use dial::internal::{EgressProxy, NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
 use dial::{DialError, Dialer, Origin};
+use fetch::internal::reason as failure_reason;
 use fetch::{Client, ClientOptions, Fetch, FetchError};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use model::Reason;
@@ -150,7 +151,7 @@ impl Transport {
             (origin, options.proxy) = (Origin::Operator, Some(proxy.clone()));
         }
         let failed = |error: FetchError| {
-            self.connection_failure(fetch::internal::reason(&error), &error.problem, &post.url)
+            self.connection_failure(failure_reason(&error), &error.problem, &post.url)
         };
         let client = Client::new(&self.dialer, origin, &post.url, &options);
         let request = Fetch {

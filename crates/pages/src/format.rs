@@ -2,8 +2,10 @@
 //! and references alike.
 
 use api_types::Time;
+use api_types::internal::without_check_ids;
 use askama::Template;
 use askama::filters::HtmlSafe;
+use model::internal::{phrase_of_code, short_duration};
 
 /// Stands for a missing value.
 pub(crate) const MISSING: &str = "–";
@@ -89,7 +91,7 @@ pub(crate) trait Number {
 
     /// Formats seconds with the two largest units, such as `3m 20s`.
     fn duration(&self) -> String {
-        self.or_missing(|seconds| model::internal::short_duration(seconds as i64))
+        self.or_missing(|seconds| short_duration(seconds as i64))
     }
 
     /// Formats a share as an SVG length between 0% and 100%.
@@ -251,11 +253,11 @@ impl Text for str {
     }
 
     fn phrase(&self) -> String {
-        model::internal::phrase_of_code(self)
+        phrase_of_code(self)
     }
 
     fn explanation(&self) -> Prose {
-        crate::wording::places(&api_types::internal::without_check_ids(self)).prose()
+        crate::wording::places(&without_check_ids(self)).prose()
     }
 
     fn prose(&self) -> Prose {

@@ -14,7 +14,7 @@ use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
-use api_types::internal::{REGION_PHASES, StatusDetail};
+use api_types::internal::{REGION_PHASES, StatusDetail, ended_at, observed_words};
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
 use api_types::recipients::{Recipient, Recipients};
@@ -176,8 +176,7 @@ impl<'a> std::ops::Deref for MonitorView<'a> {
 
 impl MonitorView<'_> {
     fn observed(&self) -> Option<String> {
-        self.observed_percent
-            .map(api_types::internal::observed_words)
+        self.observed_percent.map(observed_words)
     }
 
     /// Returns whether the period has probes, but none of them is rolled up yet.
@@ -286,7 +285,7 @@ impl MonitorPage<'_> {
             chart.add_marker(deploy.at, deploy.name().cut(10), &deploy.heading().cut(48));
         }
         for incident in self.incidents.iter().filter(|incident| !incident.drill) {
-            let end = api_types::internal::ended_at(incident).unwrap_or(self.history.to);
+            let end = ended_at(incident).unwrap_or(self.history.to);
             let event = format!("Incident #{}", incident.id);
             chart.add_band(incident.since, end, incident.severity.tone(), &event);
         }

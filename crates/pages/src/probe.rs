@@ -5,6 +5,7 @@ use api_types::internal::StepTime;
 use api_types::probes::RegionalProbe;
 use askama::Template;
 use askama::filters::HtmlSafe;
+use model::internal::failure as failure_phrase;
 use model::report::StepReport;
 use model::{Phase, Reason, Report};
 use serde::Deserialize;
@@ -165,7 +166,7 @@ fn problem(report: &Report) -> Option<String> {
     let reason = report.outcome.reason()?;
     let step = report.failed_step();
     let status = step.and_then(|step| step.http_status);
-    let phrase = model::internal::failure(reason, status, step.map(|step| step.step));
+    let phrase = failure_phrase(reason, status, step.map(|step| step.step));
     let detail = step.and_then(|step| step.detail.as_deref());
     Some(match (detail, step.and_then(|step| step.tool.as_ref())) {
         (Some(detail), Some(tool)) if reason == Reason::ToolError => {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use api_types::internal::{FailedProbe, StatusDetail};
 use api_types::status::Status;
 use askama::Template as _;
+use model::internal::read_summary;
 
 use crate::internal::{
     IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView, MonitorView, OverviewRow,
@@ -31,7 +32,7 @@ pub(crate) fn status(status: &Status) -> askama::Result<StatusDetail> {
 
 /// Reads the facts that a released status has only in a probe's summary.
 pub(crate) fn failed_probe(summary: &str) -> Option<FailedProbe> {
-    let (step, reason, http_status, finding) = model::internal::read_summary(summary)?;
+    let (step, reason, http_status, finding) = read_summary(summary)?;
     Some(FailedProbe {
         step,
         reason,

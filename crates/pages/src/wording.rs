@@ -2,7 +2,7 @@
 
 use api_types::internal::FailedProbe;
 use model::Step;
-use model::internal::{failure, without_codes};
+use model::internal::{failure, without_codes, without_error_number};
 
 use crate::format::Text as _;
 
@@ -18,7 +18,7 @@ pub(crate) struct ShownError {
 impl ShownError {
     /// Combines the server's words with the plain phrase, so that neither repeats the other.
     pub(crate) fn new(words: &str, phrase: &str, status: Option<u16>, step: Option<Step>) -> Self {
-        let words = &*model::internal::without_error_number(words);
+        let words = &*without_error_number(words);
         if words.is_empty() {
             return Self {
                 words: phrase.capitalized(),

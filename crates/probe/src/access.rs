@@ -12,6 +12,7 @@ use auth::{Authorizer, Challenge, Discovered, Fault, Home, Net, Obtained, Refusa
 use dial::Dialer;
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, HeaderValue};
+use mcp::internal::challenge_request as mcp_challenge_request;
 use mcp::{ClientInfo, Command, Findings, Plan, Sequence};
 use model::report::{Auth, AuthState, Certificate, Connection, Credential};
 use model::{CheckId, EraPolicy, Failure, Phase, Reason, Step, TargetUrl};
@@ -276,7 +277,7 @@ fn bearer(lines: &[String]) -> Option<mcp::challenge::Challenge> {
 /// Returns the headers and body of a request that asks for the target's challenge.
 pub(crate) fn challenge_request(plan: &Plan) -> (HeaderMap, String) {
     let id = fastrand::u32(Sequence::FIRST_IDS);
-    let request = mcp::internal::challenge_request(plan, id, now());
+    let request = mcp_challenge_request(plan, id, now());
     let body = String::from_utf8_lossy(&request.body).into_owned();
     (request.headers, body)
 }

@@ -8,7 +8,7 @@ use dial::internal::EgressProxy;
 use dial::{Dialer, Endpoint};
 use http::header::USER_AGENT;
 use mcp::Sequence;
-use mcp::internal::{Depth, PlanOptions};
+use mcp::internal::{Depth, PlanOptions, with_depth};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -275,13 +275,7 @@ async fn drive_sequence(
         .or_insert_with(|| job.contact.user_agent());
     let depth = check.unwrap_or(Depth::Standard);
     let first_id = fastrand::u32(Sequence::FIRST_IDS);
-    let mut sequence = Box::new(mcp::internal::with_depth(
-        plan.clone(),
-        depth,
-        options,
-        first_id,
-        started,
-    ));
+    let mut sequence = Box::new(with_depth(plan.clone(), depth, options, first_id, started));
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
     let mut received_bytes = 0;

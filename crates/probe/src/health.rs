@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dial::internal::EgressProxy;
 use dial::{Alpn, Dialer, Endpoint};
 use http::header::{ACCEPT, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
@@ -41,9 +42,7 @@ pub(crate) async fn check(dialer: &Dialer, job: &Job, secrets: &[String]) -> Opt
     let spec = job.health.as_ref()?;
     let mut response = HealthResponse::default();
     let timeout = job.plan.step_timeout;
-    if let Some(endpoint) =
-        dial::internal::EgressProxy::route(dialer, &spec.url, job.proxy.as_ref())
-    {
+    if let Some(endpoint) = EgressProxy::route(dialer, &spec.url, job.proxy.as_ref()) {
         let (endpoint, network) = route(job, spec, endpoint);
         let fetching = response.fetch(dialer, job, spec, endpoint, network);
         if tokio::time::timeout(timeout, fetching).await.is_err() {

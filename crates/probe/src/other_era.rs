@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use dial::Dialer;
 use dial::internal::RebindingGuard;
 use mcp::Plan;
-use mcp::internal::Depth;
+use mcp::internal::{Depth, LISTS_BOTH_ERAS};
 use model::expect::Expect;
 use model::internal::login::is_only_login;
 use model::internal::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
@@ -184,7 +184,7 @@ pub async fn check_other_era(
     }
     let needed = Duration::from_micros(discover?.total_us) * BRIEF_REQUESTS;
     let (deadline, mut found) = (now() + left, (OtherEra::Unknown, 0));
-    let is_advertised = discover?.detail.as_deref() == Some(mcp::internal::LISTS_BOTH_ERAS);
+    let is_advertised = discover?.detail.as_deref() == Some(LISTS_BOTH_ERAS);
     // A fault must occur twice, because one failure can be chance.
     for _ in 0..2 {
         let left = deadline.saturating_duration_since(now());

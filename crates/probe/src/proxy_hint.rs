@@ -1,5 +1,6 @@
 //! Notices that a failed probe has ignored the proxy of its environment.
 
+use dial::internal::ignored_proxy_variable as ignored_variable_for;
 use model::{Outcome, Phase, Report};
 
 /// Returns the proxy variable of this process that may explain why a direct probe could not connect.
@@ -15,5 +16,5 @@ pub fn ignored_proxy_variable(report: &Report) -> Option<&'static str> {
     if is_proxied || !matches!(failure.phase, Phase::Dns | Phase::Connect) {
         return None;
     }
-    dial::internal::ignored_proxy_variable(&report.url)
+    ignored_variable_for(&report.url)
 }

@@ -5,6 +5,7 @@ use mcp::EraRecord;
 use model::Report;
 use tokio_util::sync::CancellationToken;
 
+use crate::internal::run as run_probe;
 use crate::job::Extras;
 use crate::{Job, Survey};
 
@@ -24,7 +25,7 @@ pub async fn run(
 
 /// Runs one probe like [`run`], and also returns the tool list.
 pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
-    crate::internal::run(dialer, job, &Extras::default(), cancel)
+    run_probe(dialer, job, &Extras::default(), cancel)
         .await
         .survey
 }

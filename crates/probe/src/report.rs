@@ -5,7 +5,11 @@ mod certificates;
 use std::time::Duration;
 
 use auth::Refusal;
-use mcp::internal::{QuotaLog, RawResponse};
+use dial::internal::AddressLog;
+use mcp::internal::{
+    QuotaLog, RawResponse, sent_arguments, stated_quota, take_call_results, take_failing_response,
+    unchecked_tools, untimed,
+};
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
 use model::internal::response::{Captured, url_secrets};
 use model::report::{CheckReport, HealthReport, Http3Report, SCHEMA_VERSION};
@@ -50,7 +54,7 @@ pub struct Readings {
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
     /// The addresses that the probe resolved and tried.
-    pub addresses: dial::internal::AddressLog,
+    pub addresses: AddressLog,
     /// The time that is in neither `total_us` nor `own_us`, such as the pause before `DELETE`.
     pub untimed: Duration,
     /// What the tools returned.
@@ -141,19 +145,19 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     examine(&mut probed, &comparison);
     let (plan, facts) = (probed.plan, probed.facts);
     let health = probed.health.map(|health| health.report);
-    let arguments = mcp::internal::sent_arguments(&probed.sequence);
+    let arguments = sent_arguments(&probed.sequence);
     let (mut findings, outcome) = probed.sequence.finish();
-    let raw = mcp::internal::take_failing_response(&mut findings);
+    let raw = take_failing_response(&mut findings);
     let readings = Readings {
-        quota: mcp::internal::stated_quota(&findings),
+        quota: stated_quota(&findings),
         clients: None,
         is_own_limit: raw.as_ref().is_some_and(|raw| raw.is_own_limit),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
-        untimed: mcp::internal::untimed(&findings),
-        unchecked_tools: mcp::internal::unchecked_tools(&findings),
+        untimed: untimed(&findings),
+        unchecked_tools: unchecked_tools(&findings),
         results: CallResults::new(
-            mcp::internal::take_call_results(&mut findings),
+            take_call_results(&mut findings),
             &plan.url,
             &probed.secrets,
             &probed.header_values,

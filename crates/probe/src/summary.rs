@@ -1,5 +1,6 @@
 //! Describes a report in one line.
 
+use model::internal::failure as failure_phrase;
 use model::internal::login::is_only_login;
 use model::report::CheckReport;
 use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step};
@@ -65,7 +66,7 @@ pub(crate) fn plain_summary(report: &Report) -> String {
         return report.summary.clone();
     };
     let status = report.failed_step().and_then(|step| step.http_status);
-    let phrase = model::internal::failure(failure.reason, status, Some(failure.step));
+    let phrase = failure_phrase(failure.reason, status, Some(failure.step));
     match finding(report, failure) {
         Some(finding) => format!("{phrase}: {finding}"),
         None => phrase,

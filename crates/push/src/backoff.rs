@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use model::internal::backoff as backoff_delay;
+
 /// Exponential backoff with jitter.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
@@ -24,7 +26,7 @@ impl Backoff {
     /// is between 0 and 1.
     pub(crate) fn next_delay(&mut self, requested: Option<Duration>, random: f64) -> Duration {
         self.failures = self.failures.saturating_add(1);
-        let doubled = model::internal::backoff(Self::INITIAL_DELAY, Self::MAX_DELAY, self.failures);
+        let doubled = backoff_delay(Self::INITIAL_DELAY, Self::MAX_DELAY, self.failures);
         let random = random.clamp(0.0, 1.0);
         match requested {
             Some(requested) => requested

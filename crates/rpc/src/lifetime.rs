@@ -1,5 +1,7 @@
 //! Carries the lifetime of a certificate.
 
+use model::internal::certificate_lifetime;
+
 use crate::internal::v1;
 
 /// Releases up to 0.4.0 write and read the lifetime only in the field `credential`, after this text.
@@ -12,7 +14,7 @@ pub fn attach_lifetime(record: &mut v1::ProbeOutcome, report: &model::Report) {
     let tls = report.connection.as_ref().and_then(|it| it.tls.as_ref());
     if let Some((tls, responder)) = tls.zip(record.answerer.as_ref())
         && let Some(lifetime @ 0..) =
-            model::internal::certificate_lifetime(&tls.chain, responder.certificate_ends_at)
+            certificate_lifetime(&tls.chain, responder.certificate_ends_at)
     {
         record.certificate_lifetime_seconds = lifetime.try_into().ok();
         if lifetime < MAX_LIFETIME {

@@ -1,5 +1,6 @@
 //! Converts between a monitor's definition and the message that describes its probe.
 
+use model::internal::agent_capabilities;
 use model::monitor::{CallSpec, Secret};
 use model::{MonitorDefinition, MonitorSpec, Period, TargetUrl};
 use serde_json::Value;
@@ -73,7 +74,7 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
 /// Returns the options and the fields of assertions that an agent does not know.
 #[must_use]
 pub fn unknown_options(hello: &v1::WatchHello) -> Vec<&'static str> {
-    model::internal::agent_capabilities()
+    agent_capabilities()
         .filter(|name| !hello.probe_options.iter().any(|it| it == name))
         .collect()
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use assessment::internal::is_counted;
 use model::verdict::Verdict;
 
 use crate::{Counts, Level, Series};
@@ -36,7 +37,7 @@ impl fmt::Display for Staleness {
 /// Returns whether the probes of a monitor in this state can count.
 #[must_use]
 pub const fn is_countable(verdict: Verdict, is_paused: bool) -> bool {
-    !is_paused && assessment::internal::is_counted(verdict)
+    !is_paused && is_counted(verdict)
 }
 
 /// Returns why the figures are out of date, or `None` if probes are being counted. `has_monitor` is

@@ -13,6 +13,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use ports::internal::free_address;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of polls after which waiting for the server fails.
 const MAX_POLLS: u32 = 1200;
@@ -134,7 +136,7 @@ impl Server {
         if id(&["-u"])? == 0 {
             user = Some((id(&["-u", "postgres"])?, id(&["-g", "postgres"])?));
         }
-        let port = ports::internal::free_address().port();
+        let port = free_address().port();
         let number = SERVERS.fetch_add(1, Ordering::Relaxed);
         let name = format!("parallax-pg-{}-{number}-{port}", std::process::id());
         let folder = std::env::temp_dir().join(name);

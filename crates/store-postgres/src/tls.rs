@@ -12,7 +12,8 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use x509::internal::{
-    Chain, Client, Sent, Trusted, verify_tls12_signature, verify_tls13_signature,
+    Chain, Client, Sent, Trusted, certified_key, verify as verify_chain, verify_tls12_signature,
+    verify_tls13_signature,
 };
 
 use crate::OpenError;
@@ -150,7 +151,7 @@ impl TlsSettings {
         let pem = input::file::pem(key).map_err(|error| unusable(&error))?;
         let secret = PrivateKeyDer::from_pem_slice(&pem).map_err(|error| unusable(&error))?;
         let chain = read_certificates("sslcert", certificate)?;
-        let certified = x509::internal::certified_key(chain, secret, &provider);
+        let certified = certified_key(chain, secret, &provider);
         let resolver = SingleCertAndKey::from(certified.map_err(|error| unusable(&error))?);
         Ok(builder.with_client_cert_resolver(Arc::new(resolver)))
     }
@@ -216,7 +217,7 @@ impl ServerCertVerifier for Verifier {
             client: Client::Libpq,
             now,
         };
-        x509::internal::verify(chain, roots)?;
+        verify_chain(chain, roots)?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use ports::internal::free_address as reserve_address;
+
 /// Returns an unused loopback address. Neither the kernel nor another test process allocates it, so
 /// a server can bind it later or restart on it.
 ///
@@ -9,7 +11,7 @@ use std::net::SocketAddr;
 /// Panics if all ports are reserved.
 #[must_use]
 pub fn free_address() -> SocketAddr {
-    ports::internal::free_address()
+    reserve_address()
 }
 
 /// Replaces port 0 of a loopback address with a reserved port. Tests stop a server to cause an

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dial::internal::AddressLog;
+use dial::internal::{AddressLog, LocalFailures};
+use model::internal::login;
 use model::{Class, Outcome, Phase, Reason, Report, Step};
 use probe::internal::{handshake_at, probe_at};
 use rpc::internal::{convert, v1};
@@ -131,7 +132,7 @@ impl Core {
         job.health = None;
         let mut dialer = template.dialer(&self.dialer);
         // A local firewall may reject one address, which must not count against the server.
-        dial::internal::LocalFailures::watch(&mut dialer);
+        LocalFailures::watch(&mut dialer);
         let cancel = self.cancel.clone();
         self.address_checks.running.spawn(async move {
             let (failure, report) = if is_request {
@@ -180,7 +181,7 @@ impl Core {
 fn request_failure(item: &Item, report: &Report) -> Option<Reason> {
     let template = &item.spec.template;
     let expects_challenge = template.extras.login.is_some() && !template.plan.has_credential;
-    if expects_challenge && model::internal::login::is_challenge(&report.outcome) {
+    if expects_challenge && login::is_challenge(&report.outcome) {
         return None;
     }
     report.outcome.reason()

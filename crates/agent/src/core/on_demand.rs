@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::internal::TrialTools;
+use dial::internal::LocalFailures;
 use model::internal::Usage;
+use model::internal::{TrialTools, is_old_revision, name_read_only_tools};
 use model::{Reason, Report};
-use probe::internal::{Surveyed, Template};
+use probe::internal::{Surveyed, Template, run as run_probe};
 use rpc::convert::ConvertError;
 use rpc::internal::decode_probe;
 use rpc::internal::v1;
@@ -163,9 +164,9 @@ impl Core {
         job.plan.keep_listing = true;
         // Detection would send a modern request to an old server whose handshake is failing.
         let known = self.eras.lookup(job.plan.url.as_url().as_str());
-        job.plan.known = known.filter(|record| model::internal::is_old_revision(record.revision));
+        job.plan.known = known.filter(|record| is_old_revision(record.revision));
         let (mut dialer, cancel) = (template.dialer(&self.dialer), self.cancel.child_token());
-        dial::internal::LocalFailures::watch(&mut dialer);
+        LocalFailures::watch(&mut dialer);
         let run = Run {
             id,
             cancel: cancel.clone(),
@@ -175,12 +176,12 @@ impl Core {
         let task = self.on_demand.probes.spawn(async move {
             let Surveyed {
                 survey, readings, ..
-            } = probe::internal::run(&dialer, job, &extras, &cancel).await;
+            } = run_probe(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
             crate::probe_proxy::add_hint(&mut report);
             let mut offered = TrialTools::default();
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
-                model::internal::name_read_only_tools(&mut report, tools);
+                name_read_only_tools(&mut report, tools);
                 offered = TrialTools::new(tools);
             }
             offered.call_results = readings.results.previews();

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
-use probe::internal::{Extras, OtherEra, Readings, Surveyed};
+use probe::internal::{Extras, OtherEra, Readings, Surveyed, run as run_probe};
 use rpc::internal::v1;
 
 use super::{Core, now};
@@ -160,7 +160,7 @@ impl Core {
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {
             let started = now();
-            let survey = Box::pin(probe::internal::run(&dialer, *job, &extras, &cancel));
+            let survey = Box::pin(run_probe(&dialer, *job, &extras, &cancel));
             let Surveyed {
                 mut survey,
                 response,

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use dial::internal::reverse_name;
 use dial::{Dialer, Endpoint, Origin};
 use model::trace::{MAX_HOPS, Protocol, Trace};
 use rpc::internal::v1;
@@ -164,10 +165,9 @@ async fn hop_names(dialer: &Dialer, trace: &Trace) -> Vec<v1::HopName> {
             .filter_map(|hop| Some(hop.answers.first()?.address)),
     );
     let lookups = addresses.into_iter().map(|address| async move {
-        let name =
-            tokio::time::timeout(NAMES_TIMEOUT, dial::internal::reverse_name(dialer, address))
-                .await
-                .ok()??;
+        let name = tokio::time::timeout(NAMES_TIMEOUT, reverse_name(dialer, address))
+            .await
+            .ok()??;
         Some(v1::HopName {
             address: address.to_string(),
             name,

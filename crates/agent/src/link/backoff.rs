@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use model::internal::backoff as backoff_delay;
+
 /// Upper bound of the delay after the first failure.
 const INITIAL_DELAY: Duration = Duration::from_millis(500);
 /// Upper bound of the back-off, and of a delay that a coordinator may request.
@@ -10,7 +12,7 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Returns an exponential back-off with full jitter: a random delay up to a bound that doubles with
 /// each failure.
 pub(crate) fn reconnect_delay(failures: u32, random: f64) -> Duration {
-    model::internal::backoff(INITIAL_DELAY, MAX_DELAY, failures).mul_f64(random.clamp(0.0, 1.0))
+    backoff_delay(INITIAL_DELAY, MAX_DELAY, failures).mul_f64(random.clamp(0.0, 1.0))
 }
 
 /// Returns the delay after a coordinator requested one of `ms` milliseconds. Adds up to 25% jitter,

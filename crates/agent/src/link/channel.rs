@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use dial::internal::ignored_proxy_variable;
 use dial::{Alpn, Dialer, Endpoint, Io, Origin, Progress};
 use hyper_util::rt::TokioIo;
 use model::{Reason, TargetUrl};
@@ -121,7 +122,7 @@ fn proxy_hint(endpoint: &Endpoint, attempt: &Attempt) -> Option<String> {
         return None;
     }
     let url = format!("https://{}/", attempt.coordinator).parse().ok()?;
-    let variable = dial::internal::ignored_proxy_variable(&url)?;
+    let variable = ignored_proxy_variable(&url)?;
     Some(format!(
         "; {variable} is set but ignored, so pass its value to --link-proxy"
     ))

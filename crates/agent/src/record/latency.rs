@@ -1,7 +1,7 @@
 //! Takes the latencies from a probe's report, and builds the records of their closed windows.
 
 use model::{Outcome, Phase, Report, Step};
-use rpc::internal::{convert, v1};
+use rpc::internal::{combine_windows, convert, v1};
 use window::{Closed, Latencies, Recorder, Series};
 
 /// Returns a probe's latencies by series. Only `ok` and `degraded` probes have any, so that the
@@ -73,7 +73,7 @@ impl LatencyWindows {
 fn records(closed: impl Iterator<Item = Closed>, use_parts: bool) -> Vec<(u16, v1::Record)> {
     let separate = closed.map(window);
     let windows = if use_parts {
-        rpc::internal::combine_windows(separate)
+        combine_windows(separate)
     } else {
         separate.collect()
     };

@@ -6,6 +6,7 @@ use assessment::internal::{
 };
 use incident::internal::{Update, edit_sentence, member_facts, observations};
 use incident::{Observation, Signal};
+use model::internal::pages_on_refusal;
 use model::verdict::Verdict;
 use verdict::Transition;
 use verdict::internal::is_path_finding;
@@ -115,7 +116,7 @@ impl Tracker {
         if self.histories.get(name).is_some_and(|it| it.awaits_success) {
             access.answer = Answer::Other;
         }
-        access.pages_on_refusal |= model::internal::pages_on_refusal(&diagnosis.monitor.labels);
+        access.pages_on_refusal |= pages_on_refusal(&diagnosis.monitor.labels);
 
         let mut assessment = Assessment::of(transition).with_access(access);
         assessment.issuer = diagnosis.issuer.take();

@@ -1,6 +1,6 @@
 //! Names the request or the document at which a login fails.
 
-use model::internal::is_aimed_at_caller;
+use model::internal::{is_aimed_at_caller, login};
 use model::report::AuthStep;
 use model::{CheckId, Reason};
 use url::Url;
@@ -48,7 +48,7 @@ impl LoginFailure {
 
     /// Returns whether users are affected, and not only this agent.
     pub(super) fn affects_users(&self) -> bool {
-        model::internal::login::is_failure(model::Step::Authorize, self.reason)
+        login::is_failure(model::Step::Authorize, self.reason)
     }
 
     /// Explains a discovery that found no authorization server.

@@ -1,5 +1,6 @@
 //! Says what a login check has found short of a failure, and what it has not judged.
 
+use mcp::internal::Quota;
 use url::Url;
 
 use super::LoginFailure;
@@ -133,10 +134,7 @@ pub(super) fn scarce_limit(responses: &[Response]) -> Option<String> {
         {
             return Some(exhausted(&format!("429 from {url}")));
         }
-        let quota = response
-            .limit
-            .quota
-            .filter(mcp::internal::Quota::is_scarce)?;
+        let quota = response.limit.quota.filter(Quota::is_scarce)?;
         Some(format!(
             "{url} has a rate limit, and {quota}, so it is checked less often"
         ))

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use dial::internal::EgressProxy;
 use dial::{AddressPolicy, DialError, Endpoint, Origin};
 use model::Reason;
 use url::Url;
@@ -13,7 +14,7 @@ pub(crate) const INTERNAL_ADDRESS: Reason = Reason::McpSchemaViolation;
 
 impl Net {
     pub(crate) const fn has_egress_proxy(&self) -> bool {
-        dial::internal::EgressProxy::is_attached(&self.dialer)
+        EgressProxy::is_attached(&self.dialer)
     }
 
     /// Lets the proxy, if there is one, reach an endpoint of an issuer that the operator has chosen.

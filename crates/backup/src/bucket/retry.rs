@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use fetch::internal::reason as failure_reason;
 use fetch::{Answer, FetchError};
 use model::Reason;
+use model::internal::backoff as backoff_delay;
 
 /// The maximum number of attempts of one request.
 const MAX_ATTEMPTS: u32 = 6;
@@ -40,7 +42,7 @@ pub(super) fn delay(
     if attempts >= MAX_ATTEMPTS || !is_transient(answer) {
         return None;
     }
-    let doubled = model::internal::backoff(INITIAL_DELAY, RETRY_PERIOD, attempts);
+    let doubled = backoff_delay(INITIAL_DELAY, RETRY_PERIOD, attempts);
     let backoff = doubled.mul_f64(1.0 - random / 2.0);
     let requested = answer.as_ref().ok().and_then(|it| it.retry_after(None));
     let delay = backoff.max(requested.unwrap_or_default().min(MAX_RETRY_AFTER));
@@ -56,7 +58,7 @@ fn is_transient(answer: &Result<Answer, FetchError>) -> bool {
             _ => TRANSIENT_CODES.contains(&super::code(&answer.body).as_str()),
         },
         Err(error) => !matches!(
-            fetch::internal::reason(error),
+            failure_reason(error),
             Some(
                 Reason::TlsCertExpired
                     | Reason::TlsCertNotYetValid

@@ -3,6 +3,7 @@
 use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest, MAX_BATCH};
 use api_types::monitors::{Monitor, PutChange};
 use http::StatusCode;
+use model::internal::without_defaults;
 use model::monitor::Secret;
 use model::{MonitorDefinition, MonitorId};
 use serde_json::Value;
@@ -27,7 +28,7 @@ impl Change {
         let mut spec = self.spec.written();
         // The defaults of nested fields could take a large monitor over the API's limit.
         if serde_json::to_vec(&spec).is_ok_and(|json| json.len() > MAX_BATCH_BYTES)
-            && let Value::Object(shorter) = model::internal::without_defaults(&self.spec)
+            && let Value::Object(shorter) = without_defaults(&self.spec)
         {
             spec = shorter;
         }

@@ -28,7 +28,7 @@ use model::internal::Usage;
 use model::internal::is_old_revision;
 use model::{CheckId, Era, Period, Report, Revision};
 use parking_lot::Mutex;
-use probe::internal::{Extras, Surveyed, Template, TemplateError};
+use probe::internal::{Extras, Surveyed, Template, TemplateError, run as run_probe};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
@@ -288,7 +288,7 @@ impl Prober {
         let extras = self.extras.with_other_era();
         let Surveyed {
             survey, readings, ..
-        } = probe::internal::run(&self.dialer, job, &extras, cancel).await;
+        } = run_probe(&self.dialer, job, &extras, cancel).await;
         let tools = ToolDetails::new(&survey, &readings.results, self.shown);
         let known = survey.era;
         self.remember_era(known);
@@ -331,8 +331,7 @@ impl Prober {
             clients: None,
             ..self.extras.clone()
         };
-        let Surveyed { survey, .. } =
-            probe::internal::run(&self.dialer, job, &extras, cancel).await;
+        let Surveyed { survey, .. } = run_probe(&self.dialer, job, &extras, cancel).await;
         self.remember_era(survey.era);
         self.compare(survey)
     }

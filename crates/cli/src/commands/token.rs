@@ -7,6 +7,7 @@ use api_types::agents::{Token, TokenRequest};
 use api_types::internal::{AgentNetwork, Installer, PEER_HINT};
 use clap::{Args, Subcommand};
 use model::Period;
+use model::internal::agent_command;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -167,9 +168,8 @@ pub(super) async fn create_token(
         Some(path) => token_file::replace(path, format!("{}\n", token.token).as_bytes())
             .map_err(|error| file_error("--save", path, &error))?,
         None if form != Form::Token && !create.output.is_json() => {
-            let command = line.unwrap_or_else(|| {
-                model::internal::agent_command(&token.agent, &token.token) + &network.flags()
-            });
+            let command = line
+                .unwrap_or_else(|| agent_command(&token.agent, &token.token) + &network.flags());
             style::print(&format!("{}\n", model::text::line(&command, 4096)))?;
             style::eprint(&format!(
                 "run this on the agent's machine before {:.0}; `parallax agents` then lists it\n",

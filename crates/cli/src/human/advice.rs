@@ -1,5 +1,6 @@
 //! Suggests a next step for each failure reason.
 
+use model::internal::cold_start;
 use model::internal::login::is_advertised;
 use model::report::{CertificateFault, ClientCertificate};
 use model::{Class, Reason, Report};
@@ -83,7 +84,7 @@ fn longer_timeouts(report: &Report) -> &'static str {
     {
         "--call-timeout 60s --timeout 90s"
     } else {
-        model::internal::cold_start::FLAGS
+        cold_start::FLAGS
     }
 }
 

@@ -1,7 +1,7 @@
 //! Renders a server's tools and their results.
 
 use model::expect::Assertion;
-use model::internal::ErrorResult;
+use model::internal::{ErrorResult, written_assertion};
 
 use crate::results::{ListedTool, ShownResult, ToolDetails};
 use crate::shell;
@@ -91,7 +91,7 @@ fn error_advice(error: &ErrorResult, canvas: Canvas) -> String {
 }
 
 pub(super) fn assert_option(assertion: &Assertion) -> Option<String> {
-    shell::option("assert", &model::internal::written_assertion(assertion))
+    shell::option("assert", &written_assertion(assertion))
 }
 
 pub(super) fn paragraph(text: &str, canvas: Canvas) -> String {

@@ -1,5 +1,6 @@
 //! Findings: the list of problems behind the GitHub, GitLab and SARIF formats.
 
+use contract::internal::rule_id;
 use model::internal::{WIDGET_BROKEN, WidgetReport};
 use model::{CheckId, Outcome, Report, Severity};
 
@@ -101,7 +102,7 @@ pub(crate) fn collect_findings(run: &Run) -> Vec<Finding> {
     }
     let reviewed = run.document.tool_review.iter().flat_map(|it| &it.findings);
     all.extend(reviewed.map(|it| Finding {
-        id: contract::internal::rule_id(&it.rule).unwrap_or("tools"),
+        id: rule_id(&it.rule).unwrap_or("tools"),
         level: level(it.severity, run),
         title: it.effect.clone(),
         message: it.sentence(usize::MAX),

@@ -2,6 +2,7 @@
 //! series.
 
 use model::internal::{WidgetReport, WidgetState};
+use probe::internal::ignored_proxy_variable;
 
 use super::Run;
 use crate::human;
@@ -16,7 +17,7 @@ const MAX_ROWS: usize = 8;
 pub(super) fn render(run: &Run, canvas: Canvas) -> String {
     let document = &run.document;
     let mut out = human::render_reviewed(&document.report, document.tool_review.as_ref(), canvas);
-    if let Some(variable) = probe::internal::ignored_proxy_variable(&document.report) {
+    if let Some(variable) = ignored_proxy_variable(&document.report) {
         let hint = format!(
             "{variable} is set, but the probe ignored it. If only the proxy leads out, add --proxy env"
         );

@@ -3,7 +3,7 @@
 use mcp::Listing;
 use model::Step;
 use model::expect::Assertion;
-use model::internal::{ErrorResult, ResultPreview, ToolChoice};
+use model::internal::{ErrorResult, ResultPreview, ToolChoice, slow_call};
 use probe::Survey;
 use probe::internal::CallResults;
 use schemars::JsonSchema;
@@ -72,7 +72,7 @@ impl ToolDetails {
     pub(crate) fn new(survey: &Survey, results: &CallResults, shown: Shown) -> Self {
         let mut details = Self {
             errors: results.errors().to_vec(),
-            slow_call: model::internal::slow_call(&survey.report),
+            slow_call: slow_call(&survey.report),
             ..Self::default()
         };
         if shown.results {

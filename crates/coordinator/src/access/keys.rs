@@ -9,6 +9,7 @@ mod scope;
 
 use std::sync::Arc;
 
+use alerting::internal::DatedKey;
 use store::{DynStore, Kind, Store as _, StoreError};
 
 use super::callers::Access;
@@ -49,13 +50,13 @@ pub(crate) struct ApiKeys {
 
 impl ApiKeys {
     /// Returns the keys that have an expiry. An unreadable key has a warning of its own.
-    pub(crate) async fn dated(&self) -> Result<Vec<alerting::internal::DatedKey>, StoreError> {
+    pub(crate) async fn dated(&self) -> Result<Vec<DatedKey>, StoreError> {
         let rows: Vec<_> = crate::base::table::Entries::new(&self.store, Kind::ApiKey.into(), "")
             .collect()
             .await?;
         let keys = rows.into_iter().filter_map(|(id, row)| {
             let record = KeyRecord::decode(&row).ok()?;
-            Some(alerting::internal::DatedKey {
+            Some(DatedKey {
                 validity: record.created_at_ms..record.expires_at_ms?,
                 used_at: record.last_used_at_ms.max(self.access.last_used(&id)),
                 name: record.name,

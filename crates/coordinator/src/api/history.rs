@@ -19,6 +19,7 @@ use model::MonitorId;
 use serde_json::{Value, json};
 use store::{DynStore, History as _, Store as _};
 use verdict::internal::AccessHistory;
+use window::internal::uptime;
 use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
 
 use super::Shared;
@@ -43,7 +44,7 @@ pub(super) async fn history(
     let interval = state.scheduling.budgets.interval(&monitor);
     let interval = interval.unwrap_or_else(|| spec.interval.duration());
     let summary = |rollup, graded| HistorySummary {
-        uptime: window::internal::uptime(graded, interval, spec.total_timeout.duration()),
+        uptime: uptime(graded, interval, spec.total_timeout.duration()),
         ..summary(rollup)
     };
     let now = telemetry::clock::wall();

@@ -3,6 +3,7 @@
 use api_types::recipients::Recipients;
 use axum::Json;
 use axum::extract::{Extension, State};
+use notify::internal::report as recipient_report;
 
 use super::Shared;
 use super::keys::Caller;
@@ -17,7 +18,7 @@ pub(super) async fn show(
     let id = parse_id(&id)?;
     let row = state.monitors.status.summaries().get(id.as_str());
     let monitor = row.ok_or_else(|| Problem::no_monitor(id.as_str()))?.monitor;
-    let mut report = notify::internal::report(
+    let mut report = recipient_report(
         &state.resources.snapshot(),
         &state.features.notifier.channel_health(),
         &monitor.name,

@@ -21,8 +21,8 @@ use api_types::agents::{AgentListDetail, Token, TokenRequest};
 use api_types::contract::{ApprovalRequest, LockFile};
 use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
-use api_types::internal::ObservedHistory;
 use api_types::internal::ReviewedContract;
+use api_types::internal::{Installer, ObservedHistory, ToolHistory};
 use api_types::peers::PeerMatrix;
 use api_types::summary::Summary;
 use http::StatusCode;
@@ -107,7 +107,7 @@ fn tool_latency() -> Operation {
         time(),
     )
     .query_param("to", "End of the period. Default: now.", time())
-    .response::<api_types::internal::ToolHistory>(OK)
+    .response::<ToolHistory>(OK)
     .errors(&[INVALID])
 }
 
@@ -249,7 +249,7 @@ fn mesh() -> [Operation; 5] {
             "getInstaller",
             "Get the URL and the checksum of the agent's install script.",
         )
-        .response::<api_types::internal::Installer>(OK)
+        .response::<Installer>(OK)
         .errors(&[StatusCode::NOT_FOUND]),
         Operation::post(
             "/api/v1/tokens",

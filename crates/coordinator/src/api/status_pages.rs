@@ -8,6 +8,7 @@ use axum::Json;
 use axum::extract::State;
 use http::StatusCode;
 use resource::StatusPageSpec;
+use status_page::internal::observed as observed_share;
 
 use super::Shared;
 use super::problem::{Id, Problem};
@@ -54,7 +55,7 @@ pub(super) async fn status(
     let observed = shown.components.iter().map(|component| {
         (
             component.id.clone(),
-            status_page::internal::observed(&component.days, shown.updated),
+            observed_share(&component.days, shown.updated),
         )
     });
     Ok(Json(ObservedPage {

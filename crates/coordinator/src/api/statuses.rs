@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use api_types::Time;
-use api_types::internal::StatusDetail;
+use api_types::internal::{StatusDetail, only_checks};
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
 use axum::Extension;
 use axum::extract::State;
@@ -136,7 +136,7 @@ impl AppState {
     pub(crate) fn only_checks(&self, row: &Row) -> Option<OnlyChecks> {
         let assignments = &self.scheduling.assignments;
         let id: MonitorId = row.monitor.name.parse().ok()?;
-        api_types::internal::only_checks(
+        only_checks(
             assignments.checks_only_login(&id),
             row.monitor.makes_calls,
             &assignments.options.get(id.as_str()),

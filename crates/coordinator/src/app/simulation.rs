@@ -9,6 +9,8 @@ use std::time::Instant;
 
 use model::verdict::Verdict;
 use prost::Message as _;
+use rpc::internal::recode;
+use rpc::internal::v1::EvidenceFrame;
 use rpc::v1;
 use store::{DynStore, MemoryStore, Position, Store as _, StoreError};
 use verdict::Witness;
@@ -229,7 +231,7 @@ impl Intake {
         };
         let mut ack = v1::ReportAck::default();
         let mut last = 0;
-        let frame: rpc::internal::v1::EvidenceFrame = rpc::internal::recode(&frame);
+        let frame: EvidenceFrame = recode(&frame);
         for slice in frame.slices {
             let applied =
                 self.ledger

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use schedule::Candidate;
 use schedule::upgrade::{Watched, advise};
 use store::{DynStore, StoreError};
+use verdict::internal::removes_vote;
 
 use crate::fleet::connections::Fleet;
 use crate::fleet::contacts::{self, Contact};
@@ -97,11 +98,7 @@ impl UpgradeAdvisor {
                 provider: &member.location.provider,
                 // An agent that is not eligible to vote can go offline without weakening a quorum.
                 is_alive: self.fleet.is_alive(agent, now)
-                    && !self
-                        .status
-                        .fault(agent)
-                        .0
-                        .is_some_and(verdict::internal::removes_vote),
+                    && !self.status.fault(agent).0.is_some_and(removes_vote),
             };
             (agent, candidate)
         });

@@ -9,6 +9,7 @@ use auth::renewal::Ms;
 use model::credential::CredentialState;
 use model::monitor::Grant;
 use model::{Monitor, MonitorId, MonitorSpec, Reason};
+use verdict::internal::ISSUER_TOLERANCE;
 
 use super::Credentials;
 use super::entry::Entry;
@@ -17,7 +18,7 @@ use crate::base::clock::{duration_ms, unix_ms};
 
 /// How long token requests or checks must keep failing before the authorization server counts as
 /// down. The fourth of either comes after about a minute, so a restart of that server passes.
-const MIN_ISSUER_OUTAGE: Ms = verdict::internal::ISSUER_TOLERANCE;
+const MIN_ISSUER_OUTAGE: Ms = ISSUER_TOLERANCE;
 /// A probe that starts within this time after a renewal may still use the previous token.
 pub(super) const TOKEN_DELIVERY: Ms = 3000;
 /// A rejection belongs to a refusal if it is at most this much earlier than its recorded start.

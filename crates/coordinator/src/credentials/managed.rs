@@ -5,6 +5,7 @@ use auth::internal::{LoginEnd, TokenEndpoint};
 use auth::renewal::{Ms, Renewal};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::{Monitor, Reason};
+use rpc::internal::issuer_host;
 
 use super::entry::Entry;
 use super::lapses::Lapses;
@@ -172,7 +173,7 @@ impl ManagedCredential {
         let authorization = self.monitor.spec.authorization.as_ref()?;
         Some(RenewalStatus {
             grant: authorization.grant,
-            issuer: self.issuer().and_then(rpc::internal::issuer_host),
+            issuer: self.issuer().and_then(issuer_host),
             invalid: self.invalid.clone(),
             record: self.renewal.record().clone(),
             lapses: self.entry.lapses.clone(),

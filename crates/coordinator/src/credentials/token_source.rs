@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use auth::internal::{LoginEnd, UserTokens};
+use auth::internal::{LoginEnd, UserTokens, failure_cause};
 use auth::renewal::{Access, Ms, Record};
 use auth::{
     AssertionOptions, Authorizer, Challenge, Client, Credential, Home, KeyCertificate, Net, Proof,
@@ -235,7 +235,7 @@ pub(super) async fn ask(
         }),
     };
     answer.map_err(|refusal| FailedRequest {
-        cause: auth::internal::failure_cause(&net, refusal.reason),
+        cause: failure_cause(&net, refusal.reason),
         refusal,
     })
 }

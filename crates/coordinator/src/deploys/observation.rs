@@ -6,6 +6,7 @@ use std::time::Duration;
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 use assessment::internal::is_serving;
+use contract::internal::breaking_since;
 use deploy_gate::MIN_BASELINE_PROBES;
 use deploy_gate::internal::{AgentState, History, Interruption, Observation, UsualRefusals, Watch};
 use model::verdict::{Fault, Verdict};
@@ -184,7 +185,7 @@ impl Deploys {
             seen.downtime = self.downtime(&monitor, progress.watch.deployed_ms).await?;
         }
         let contract = detail.contract.as_ref();
-        seen.breaking_since = contract.and_then(contract::internal::breaking_since);
+        seen.breaking_since = contract.and_then(breaking_since);
         Ok(seen)
     }
 

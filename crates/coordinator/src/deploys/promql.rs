@@ -11,7 +11,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api_types::gate_evidence::ConditionState;
+use dial::internal::EgressProxy;
 use dial::{Dialer, Origin};
+use fetch::internal::reason as failure_reason;
 use fetch::{CachedConnection, Fetch, fetch_over};
 use http::{Method, StatusCode};
 use model::Reason;
@@ -156,7 +158,7 @@ impl Prometheus {
         (request.most_bytes, request.patience) = (MAX_RESPONSE_BYTES, QUERY_TIMEOUT);
         request.headers.extend(access.headers.clone());
         // The operator chose both the URL and the proxy, which resolves the name.
-        let is_proxied = dial::internal::EgressProxy::for_url(&self.dialer, request.url).is_some();
+        let is_proxied = EgressProxy::for_url(&self.dialer, request.url).is_some();
         let origin = if is_proxied {
             Origin::Operator
         } else {
@@ -164,7 +166,7 @@ impl Prometheus {
         };
         let response = fetch_over(connection, &self.dialer, origin, request).await;
         let response = response.map_err(|error| {
-            if fetch::internal::reason(&error) == Some(Reason::DnsBlockedAddr) {
+            if failure_reason(&error) == Some(Reason::DnsBlockedAddr) {
                 return "the address of --prometheus-url is blocked; add it to --allow".to_owned();
             }
             format!("the query failed: {}", error.problem)

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::gates::{Gate, GateRequest};
+use assessment::internal::excluded_agents;
 use deploy_gate::internal::{History, NotRunning, Watch};
 use model::monitor::GateSpec;
 use model::{MonitorId, Period};
@@ -83,8 +84,7 @@ impl Deploys {
             .unwrap_or_default();
         gate.agents = u32::try_from(agents.len()).unwrap_or(u32::MAX);
         let witnesses = self.assigner.assignments.witnesses(monitor);
-        gate.excluded_agents =
-            assessment::internal::excluded_agents(&self.transitions(monitor).await?, deployed_ms);
+        gate.excluded_agents = excluded_agents(&self.transitions(monitor).await?, deployed_ms);
         gate.excluded_agents
             .retain(|name| witnesses.iter().any(|it| it.agent == *name));
         gate.rules = with_durations(rules.clone()).into();

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use model::internal::agent_capabilities;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, StoreError};
 
@@ -32,7 +33,7 @@ struct Stored {
 }
 
 fn all_fields() -> impl Iterator<Item = &'static str> {
-    model::internal::agent_capabilities().chain([CLIENT_CERT])
+    agent_capabilities().chain([CLIENT_CERT])
 }
 
 impl Stored {

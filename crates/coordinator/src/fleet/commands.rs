@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use rpc::internal::v1;
 use rpc::internal::v1::watch_response::Message;
+use rpc::internal::{unknown_options, v1};
 use tokio::sync::mpsc;
 
 /// Maximum number of commands queued for a slow agent. Further commands are dropped. Dropped
@@ -56,7 +56,7 @@ impl Commands {
             sender,
             runs_on_demand: hello.runs_on_demand,
             has_complete_on_demand: metadata.contains_key(rpc::COMPLETE_ON_DEMAND_METADATA),
-            unknown_options: rpc::internal::unknown_options(hello),
+            unknown_options: unknown_options(hello),
             supports_traces: hello.traces,
             supports_renewal: hello.renews,
         };

@@ -8,6 +8,7 @@ use api_types::internal::HostFault;
 use dial::Allow;
 use model::Monitor;
 use parking_lot::Mutex;
+use rpc::internal::v1;
 
 use super::copies::Processes;
 
@@ -88,12 +89,7 @@ impl AgentReports {
     }
 
     /// Records the faults of the host that a heartbeat shows.
-    pub(crate) fn record_host(
-        &self,
-        agent: &str,
-        heartbeat: &rpc::internal::v1::Heartbeat,
-        now: Instant,
-    ) {
+    pub(crate) fn record_host(&self, agent: &str, heartbeat: &v1::Heartbeat, now: Instant) {
         self.update(agent, |report| {
             // A name that has moved to an address without a route is no fault of the host.
             let lacks = |lacks: Option<bool>| Some(lacks? && !heartbeat.are_routes_intact);
@@ -118,7 +114,7 @@ impl AgentReports {
     }
 
     /// Records the state of the disk in a heartbeat, and the self-test if the agent has run one.
-    pub(crate) fn record_heartbeat(&self, agent: &str, heartbeat: &rpc::internal::v1::Heartbeat) {
+    pub(crate) fn record_heartbeat(&self, agent: &str, heartbeat: &v1::Heartbeat) {
         let reachable = usize::try_from(heartbeat.canaries_ok.count_ones()).ok();
         self.update(agent, |report| {
             report.has_disk_failed = Some(heartbeat.spool_in_memory && !heartbeat.diskless);

@@ -9,7 +9,7 @@ use model::internal::WidgetReport;
 use model::{MonitorId, Outcome};
 use prost::Message as _;
 use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::internal::{NOT_CHECKED, convert, v1};
 use serde::{Deserialize, Serialize};
 use store::{
     DynStore, EvidenceKey, History as _, Kept, PIECE_MS, Position, Provenance, StoreError,
@@ -52,7 +52,7 @@ impl StoredProbe<'_> {
     /// Returns the outcome for a reader that accepts only a success whose expectations were checked.
     pub(crate) fn checked_outcome(&self) -> Outcome {
         if self.has_unchecked_tool && self.outcome.reason().is_none() {
-            return rpc::internal::NOT_CHECKED;
+            return NOT_CHECKED;
         }
         self.outcome.clone()
     }

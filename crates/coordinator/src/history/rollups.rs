@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use rpc::internal::v1;
 use store::{DynStore, EvidenceKey, History as _, Position, StoreError};
+use verdict::internal::Examination;
 use window::Level;
 
 use crate::history::aging;
@@ -38,8 +39,7 @@ pub(crate) struct Sources<'a> {
     /// Knows nearly all existing monitors, which saves a store call for each.
     pub(crate) admission: &'a Admission,
     /// Returns what a self-test shows about the named agent.
-    pub(crate) examine:
-        &'a (dyn Fn(&str, &v1::Attestation) -> verdict::internal::Examination + Sync),
+    pub(crate) examine: &'a (dyn Fn(&str, &v1::Attestation) -> Examination + Sync),
 }
 
 /// The progress of rolling up evidence, and statistics on its disk usage.

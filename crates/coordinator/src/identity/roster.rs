@@ -6,6 +6,7 @@ mod membership;
 
 use std::collections::BTreeMap;
 
+use api_types::internal::numbered;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError};
 
@@ -181,7 +182,7 @@ pub(crate) async fn free_name(
     );
     // A name has at most 64 characters.
     let base = format!("{region:.28}-{provider:.28}").to_ascii_lowercase();
-    let free = api_types::internal::numbered(&base).find(|it| !taken.contains(it));
+    let free = numbered(&base).find(|it| !taken.contains(it));
     Ok(free.unwrap_or_default())
 }
 

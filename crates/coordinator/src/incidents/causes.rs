@@ -2,6 +2,7 @@
 
 use api_types::internal::ToolLatency;
 use assessment::internal::{Access, Assessment, Credential, Lockout};
+use model::internal::login;
 use model::verdict::Verdict;
 use model::{Monitor, Reason};
 use verdict::Transition;
@@ -59,7 +60,7 @@ impl Incidents {
         transition: &Transition,
         access: &Access,
     ) -> FailingPart {
-        let is_login = transition.scope.as_deref() == Some(model::internal::login::SCOPE);
+        let is_login = transition.scope.as_deref() == Some(login::SCOPE);
         let is_check = Cause::of(transition.reason.as_deref()) == Some(Cause::Checks);
         let mut part = FailingPart::default();
         if (is_login || is_check)

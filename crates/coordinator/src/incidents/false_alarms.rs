@@ -9,6 +9,7 @@ use api_types::incidents::{Incident, MemberState, NewNote};
 use incident::Ms;
 use incident::internal::Author;
 use serde::{Deserialize, Serialize};
+use status_page::internal::failing_periods;
 use store::{Store as _, StoreError, Transaction};
 
 use super::Incidents;
@@ -77,7 +78,7 @@ fn has_ended(seen: &Incident, is_whole: bool) -> bool {
 
 /// Returns the rows that mark the members in `seen`.
 fn new_marks(seen: &Incident, is_whole: bool, shown: FalseAlarm) -> Vec<(String, Mark)> {
-    let mut periods = status_page::internal::failing_periods(seen);
+    let mut periods = failing_periods(seen);
     if is_whole {
         return vec![(seen.id.to_string(), Mark { shown, periods })];
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
-use assessment::internal::incident_place;
+use assessment::internal::{incident_place, sides, uplink_agent};
 use incident::internal::Topic;
 use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
@@ -41,8 +41,7 @@ impl Incidents {
         {
             let traces = self.traces(&member.monitor).await?;
             // This takes the lock of the engine, which most incidents of a storm must not wait for.
-            let symptom = if assessment::internal::uplink_agent(incident.scope.as_deref()).is_some()
-            {
+            let symptom = if uplink_agent(incident.scope.as_deref()).is_some() {
                 Symptom::of_reason(incident.reason.as_deref())
             } else if evidence.verdict == Verdict::Degraded && !traces.is_empty() {
                 self.symptom(incident.id).await?
@@ -58,12 +57,8 @@ impl Incidents {
             // The traces of an earlier fault must not pass for those of this one.
             let is_relevant = |it: &TransitionTraces| {
                 let at = Time::from_unix_ms(it.at);
-                let is_affected = |agent: &str| {
-                    assessment::internal::sides(evidence)
-                        .affected
-                        .iter()
-                        .any(|it| it.agent == agent)
-                };
+                let is_affected =
+                    |agent: &str| sides(evidence).affected.iter().any(|it| it.agent == agent);
                 evidence.verdict == it.verdict
                     && at >= incident.since.min(member.since)
                     && it.symptom == symptom

@@ -21,8 +21,8 @@ use model::MonitorId;
 use model::monitor::LANES;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
-use rpc::internal::v1;
 use rpc::internal::v1::record::Kind;
+use rpc::internal::{MAX_WINDOW_PARTS, v1};
 use verdict::Ms;
 
 use crate::base::clock::duration_ms;
@@ -365,7 +365,7 @@ fn spend_on_window(
     series_cost: Ms,
     now: Ms,
 ) -> bool {
-    if window.parts.len() > rpc::internal::MAX_WINDOW_PARTS {
+    if window.parts.len() > MAX_WINDOW_PARTS {
         return false;
     }
     let parts_cost = series_cost * window.parts.len() as u64;

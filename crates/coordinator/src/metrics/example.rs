@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use api_types::agents::Disagreement;
 use api_types::health::ReplicaHealth;
+use contract::internal::review as review_tools;
 use model::credential::{CredentialState, WallState};
+use model::internal::ToolReview;
 use model::verdict::Verdict;
 use model::{Era, Failure, Outcome, Phase, Reason, RegionState, Revision, Step, Transport};
 use rpc::v1::PeerPath;
 use telemetry::exposition::Format;
 use verdict::Ms;
+use verdict::internal::Symptom;
 use window::{Latencies, Samples};
 
 use super::MetricsDetail;
@@ -132,7 +135,7 @@ pub(super) fn monitor() -> anyhow::Result<MonitorRow> {
         name: DOCS.to_owned(),
         verdict: Some(VerdictRow {
             place: Some("region:eu".to_owned()),
-            network_findings: verdict::internal::Symptom::ALL
+            network_findings: Symptom::ALL
                 .map(|symptom| (symptom, "region:eu".to_owned()))
                 .into(),
             verdict: Verdict::Up,
@@ -157,10 +160,10 @@ pub(super) fn monitor() -> anyhow::Result<MonitorRow> {
     })
 }
 
-fn tool_review() -> model::internal::ToolReview {
+fn tool_review() -> ToolReview {
     let tool = serde_json::json!({ "name": "search.all" });
     let list = contract::Surface::new([&tool], None);
-    list.map(|it| contract::internal::review(&it, tokens::estimate))
+    list.map(|it| review_tools(&it, tokens::estimate))
         .unwrap_or_default()
 }
 

@@ -6,6 +6,7 @@
 
 use api_types::internal::REGION_PHASES;
 use window::Buckets;
+use window::internal::fine_bounds_us;
 
 use super::series_limits::Budget;
 use super::sink::{Bounds, Family, Sink};
@@ -78,7 +79,7 @@ impl<'a> Page<'a> {
             Histograms::Native => NATIVE_SERIES,
             Histograms::Classic | Histograms::Both => CLASSIC_SERIES,
         };
-        let fine_series = window::internal::fine_bounds_us().len() - Buckets::BOUNDS_SECONDS.len();
+        let fine_series = fine_bounds_us().len() - Buckets::BOUNDS_SECONDS.len();
         let (mut total, mut medians) = (0, Vec::new());
         for row in source(Part::Verdict) {
             total += cost(row.size, detail) + row.size.regions * (MEDIAN_SERIES + fine_series);

@@ -2,6 +2,7 @@
 
 use verdict::Ms;
 use window::Buckets;
+use window::internal::fine_rows;
 
 use super::{MetricsDetail, Result};
 use crate::status::monitor_states::{Exemplars, ProbeCounter};
@@ -136,7 +137,7 @@ pub(super) fn classic_buckets(
     let (mut below, mut previous) = (0, 0.0);
     let rows = match bounds {
         Bounds::Few | Bounds::Coarse => latencies.rows(),
-        Bounds::Fine => window::internal::fine_rows(latencies),
+        Bounds::Fine => fine_rows(latencies),
     };
     let buckets = rows.into_iter().map(move |(bound, count)| {
         let lower = std::mem::replace(&mut previous, bound);

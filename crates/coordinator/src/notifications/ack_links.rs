@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
+use notify::internal::{acknowledgeable, add_ack_link};
 use notify::outbox::{Dispatch, Outbox};
 use resource::Kind;
 use store::{DynStore, StoreError};
@@ -126,7 +127,7 @@ impl AckLinks {
     /// Returns what the link of an attempt covers, if its channel and its message should have one.
     pub(super) fn claims(&self, outbox: &Outbox, dispatch: &Dispatch) -> Option<AckClaims> {
         let channel_version = self.version(&dispatch.channel.name)?;
-        let (incident, raised_at) = notify::internal::acknowledgeable(outbox, dispatch)?;
+        let (incident, raised_at) = acknowledgeable(outbox, dispatch)?;
         Some(AckClaims {
             incident,
             raised_at_ms: unix_ms(raised_at.0),
@@ -145,7 +146,7 @@ impl AckLinks {
         let Ok(Ok(key)) = tokio::time::timeout(KEY_TIMEOUT, self.key()).await else {
             return tracing::warn!(%channel, "an alert has no acknowledge link, because the store is unavailable");
         };
-        notify::internal::add_ack_link(
+        add_ack_link(
             dispatch,
             format!("{base}/ui/ack?token={}", claims.sign(key)),
         );

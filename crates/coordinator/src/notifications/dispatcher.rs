@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use notify::internal::{add_display_names, is_for_former_destination};
 use notify::outbox::Dispatch;
 use notify::{Attempt, Outcome};
 use store::StoreError;
@@ -91,9 +92,7 @@ impl Notifier {
             let source = self.source.get().cloned();
             attempts.spawn(async move {
                 if let Some(source) = source.and_then(|it| it.upgrade()) {
-                    notify::internal::add_display_names(&mut dispatch, |it| {
-                        source.display_name(it)
-                    });
+                    add_display_names(&mut dispatch, |it| source.display_name(it));
                 }
                 if let Some(claims) = claims {
                     links.add(claims, &mut dispatch).await;
@@ -118,7 +117,7 @@ impl Notifier {
         let event = dispatch.notification.event.name();
         let mut state = self.lock();
         let was_failing = state.pager.outbox.is_failing(channel);
-        let is_former = notify::internal::is_for_former_destination(&dispatch);
+        let is_former = is_for_former_destination(&dispatch);
         match &attempt.outcome {
             Outcome::Delivered | Outcome::Accepted => {
                 tracing::debug!(%channel, %id, event, "delivered a notification");

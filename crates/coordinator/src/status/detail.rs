@@ -18,7 +18,7 @@ use assessment::internal::rollout_of;
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{AddressView, Finding};
+use verdict::internal::{AddressView, Finding, ProbedPath};
 use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
@@ -66,7 +66,7 @@ pub(crate) struct MonitorDetail {
     pub(crate) addresses: Vec<AddressStatus>,
     /// Empty in a brief detail. Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) probed_paths: Vec<verdict::internal::ProbedPath>,
+    pub(crate) probed_paths: Vec<ProbedPath>,
     /// In milliseconds, by agent. Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) usual_round_trips: BTreeMap<String, u16>,

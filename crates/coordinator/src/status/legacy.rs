@@ -2,13 +2,14 @@
 //! as fields. The spellings here are those of these releases, and must not change.
 
 use model::Outcome;
+use model::internal::read_summary;
 use model::internal::response::{self, Captured};
 
 use super::probe_facts::{FailingCheck, ProbeFacts};
 
 /// Reads the facts of a probe that an older replica has sent.
 pub(super) fn probe_facts(outcome: &Outcome, summary: &str) -> ProbeFacts {
-    let failure = model::internal::read_summary(summary);
+    let failure = read_summary(summary);
     ProbeFacts {
         failed_address: None,
         local_finding: None,

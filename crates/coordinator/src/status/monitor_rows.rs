@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::internal::ByPhase;
 use model::contract::ChangeClass;
+use model::internal::ToolReview;
 use model::verdict::Verdict;
 use model::{Phase, RegionState, Step};
 use verdict::Ms;
@@ -101,7 +102,7 @@ pub(crate) struct ToolsRow {
     /// The most severe difference. `Some(None)` if the difference is not classified yet.
     pub(crate) drift: Option<Option<ChangeClass>>,
     /// The reviews of the lists that agents see.
-    pub(crate) reviews: Vec<std::sync::Arc<model::internal::ToolReview>>,
+    pub(crate) reviews: Vec<std::sync::Arc<ToolReview>>,
 }
 
 /// Probe counts with their outcome and reason.

@@ -44,6 +44,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rpc::internal::convert::{self, ConvertError};
 use rpc::internal::v1;
 use tokio::sync::Notify;
+use verdict::internal::handle_probe_edit;
 use verdict::{AgentChange, Ask, Evaluator, Mesh, Ms, Transition};
 
 pub(crate) use backlog::{MAX_BACKLOG, UnstoredTransition};
@@ -192,7 +193,7 @@ impl MonitorStates {
         }
         entry.set_calls(spec, !is_new && entry.probe_hash != probe_hash);
         if std::mem::replace(&mut entry.probe_hash, probe_hash) != probe_hash {
-            verdict::internal::handle_probe_edit(&mut entry.evaluator);
+            handle_probe_edit(&mut entry.evaluator);
             state.tool_baselines.remove(id);
         }
         entry.evaluator.set_strict(spec.policy.is_strict());

@@ -13,6 +13,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use alerting::internal::{ExpiryCheck, NetworkState, ResultState};
+use api_types::internal::makes_calls;
 use model::contract::ChangeClass;
 use model::internal::{ErrorResult, WidgetReport};
 use model::verdict::Verdict;
@@ -188,7 +189,7 @@ impl Summaries {
             labels: Arc::new(spec.labels.clone()),
             url: spec.url.to_string().into(),
             is_named_after_url: monitor.id == MonitorId::of_url(&spec.url),
-            makes_calls: api_types::internal::makes_calls(spec),
+            makes_calls: makes_calls(spec),
             shard: monitor.id.shard(),
             expiry_check: ExpiryCheck::of(spec),
         };

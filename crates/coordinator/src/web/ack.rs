@@ -8,6 +8,7 @@ use axum::response::{Html, IntoResponse as _, Redirect};
 use http::StatusCode;
 use http::request::Parts;
 use incident::internal::Author;
+use notify::internal::seen_in_full;
 use pages::Template as _;
 use pages::internal::AckPage;
 
@@ -37,8 +38,7 @@ fn covered(state: &AppState, claims: &AckClaims, incident: &Incident) -> Result<
             "This link is from an earlier alert. The problem has since returned or got worse, so use the link in the latest message.",
         ));
     }
-    let seen =
-        notify::internal::seen_in_full(&state.resources.snapshot(), incident, &claims.channel);
+    let seen = seen_in_full(&state.resources.snapshot(), incident, &claims.channel);
     seen.ok_or_else(|| Failure::new(StatusCode::FORBIDDEN, "The incident has failures that this channel does not receive, so its link cannot acknowledge them."))
 }
 

@@ -6,6 +6,7 @@ pub(super) mod typed;
 
 use api_types::FieldError;
 use http::StatusCode;
+use model::internal::response::fingerprint;
 use pages::internal::{Field, FormContent, FormPage, Input, Section};
 use serde_json::{Map, Value};
 
@@ -195,8 +196,7 @@ impl<'a> Form<'a> {
         if resource.is_null() {
             return Ok(());
         }
-        let current =
-            model::internal::response::fingerprint(&resource["spec"].to_string(), "").to_string();
+        let current = fingerprint(&resource["spec"].to_string(), "").to_string();
         let seen = Some(self.get("seen"))
             .filter(|it| !it.is_empty())
             .unwrap_or(&current)

@@ -15,6 +15,7 @@ use axum::Extension;
 use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
+use notify::internal::next_step;
 use pages::internal::{IncidentFilters, IncidentView, IncidentsView, Surroundings};
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
@@ -143,7 +144,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         surroundings: around
             .as_ref()
             .map(|(history, regions)| Surroundings { history, regions }),
-        next_step: &notify::internal::next_step(&incident, &detail.failures, &detail.facts),
+        next_step: &next_step(&incident, &detail.failures, &detail.facts),
     })
 }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use api_types::incidents::{Incident, IncidentList};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::StatusCode;
+use notify::internal::display_title;
+use pages::internal::Period;
 use pages::{Frame, Notice, Scopes, Template};
 
 use super::Web;
@@ -117,7 +119,7 @@ impl Visit {
     /// Puts the monitors' display names into the titles of incidents.
     pub(super) fn retitle<'a>(&self, incidents: impl IntoIterator<Item = &'a mut Incident>) {
         for incident in incidents {
-            incident.title = notify::internal::display_title(incident, |it| self.display_name(it));
+            incident.title = display_title(incident, |it| self.display_name(it));
         }
     }
 
@@ -137,7 +139,7 @@ impl Visit {
     pub(super) fn time(&self, name: &str) -> Result<Option<api_types::Time>, Failure> {
         let text = self.query.get(name);
         (!text.is_empty())
-            .then(|| pages::internal::Period::time(name, text))
+            .then(|| Period::time(name, text))
             .transpose()
             .map_err(Failure::bad_request)
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use api_types::Time;
 use api_types::gate_evidence::Decision;
+use assessment::internal::names;
 use model::Outcome;
 use model::internal::WidgetReport;
 use model::monitor::GateSpec;
@@ -342,13 +343,13 @@ impl Watch {
             gate.why = format!("{} {cause}", gate.why);
         }
         if gate.decision != Decision::Pending && !gate.excluded_agents.is_empty() {
-            let agents = assessment::internal::names(&gate.excluded_agents, "agents");
+            let agents = names(&gate.excluded_agents, "agents");
             gate.why += &format!(
                 " The gate ignores {agents}, whose probes already failed before the deploy."
             );
         }
         if gate.decision == Decision::Promote && !core.unheard_agents.is_empty() {
-            let agents = assessment::internal::names(&core.unheard_agents, "agents");
+            let agents = names(&core.unheard_agents, "agents");
             gate.why += &format!(" No result of {agents} has arrived.");
         }
         self.explain_deploy();

@@ -1,6 +1,7 @@
 //! Chooses the incident that a problem belongs in.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
+use assessment::internal::sides;
 
 use super::Engine;
 use crate::engine::teams::Team;
@@ -232,11 +233,7 @@ fn keys(seen: &Observation, condition: &Condition) -> Vec<String> {
 fn place_keys(seen: &Observation, condition: &Condition) -> Vec<String> {
     let is_regional = matches!(condition.group, Group::Scope { .. })
         || condition.details.is_path() && !condition.details.is_about_uplink();
-    let sides = seen
-        .evidence
-        .as_ref()
-        .filter(|_| is_regional)
-        .map(assessment::internal::sides);
+    let sides = seen.evidence.as_ref().filter(|_| is_regional).map(sides);
     let Some(sides) = sides.filter(|it| !it.unaffected.is_empty()) else {
         return Vec::new();
     };

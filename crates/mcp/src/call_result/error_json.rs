@@ -1,6 +1,7 @@
 //! Recognises JSON whose top level reports an error.
 
 use model::expect::Assertion;
+use model::internal::describes_error;
 use serde_json::{Map, Value, json};
 
 use super::{assertion, does_not_start_with, spelling};
@@ -75,7 +76,7 @@ pub(super) fn find(value: &Value) -> Option<ErrorMember> {
 pub(super) fn excerpt(value: &Value) -> String {
     let members = value.as_object().into_iter().flatten().filter(|(name, _)| {
         let name = name.to_ascii_lowercase();
-        FLAGS.iter().any(|(flag, _)| *flag == name) || model::internal::describes_error(&name)
+        FLAGS.iter().any(|(flag, _)| *flag == name) || describes_error(&name)
     });
     let mut members =
         Vec::from_iter(members.map(|(name, value)| format!("{}:{value}", json!(name))));

@@ -1,6 +1,7 @@
 //! Finds refusals of one caller that the status does not show: in JSON-RPC errors, in other error
 //! bodies, and in challenges.
 
+use model::internal::response;
 use model::{CheckId, Reason, Step, json};
 use serde_json::Value;
 use url::Url;
@@ -95,7 +96,7 @@ pub(crate) fn in_body(status: u16, body: &[u8], context: RequestContext) -> Opti
     };
     let may_be_relayed = context.step == Step::ToolsCall || status >= 500;
     let reason = stated_reason(&error, may_be_relayed, context)?;
-    let quote = model::internal::response::quote(body, 120);
+    let quote = response::quote(body, 120);
     Some(fault(reason, quote, context))
 }
 

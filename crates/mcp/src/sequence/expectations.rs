@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use model::internal::{Checked, check_result, quote_result};
+use model::internal::{Checked, check_result, has_assertion, quote_result};
 use model::{CheckId, Era, Reason, Severity, Step, json_schema};
 use serde_json::Value;
 
@@ -38,7 +38,7 @@ impl Sequence {
         let Some(call) = self.plan.calls.get(self.next_call) else {
             return Ok(());
         };
-        let has_assertion = model::internal::has_assertion(&call.expect);
+        let has_assertion = has_assertion(&call.expect);
         let kept = CallResult::new(&call.name, has_assertion, result);
 
         let (id, step) = (CheckId::CallExpected, Step::ToolsCall);

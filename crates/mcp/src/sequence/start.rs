@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
 
-use model::internal::is_old_revision;
+use model::internal::{PathBudget, is_old_revision};
 use model::{Era, EraPolicy, Revision, Step, Transport};
 use serde_json::Map;
 
@@ -117,7 +117,7 @@ impl Sequence {
             input_rounds: 0,
             captured: BTreeMap::new(),
             skips: super::captures::Skips::new(options),
-            path_budget: model::internal::PathBudget::default(),
+            path_budget: PathBudget::default(),
             trials: VecDeque::new(),
             skips_trials: false,
             reads: options.reads.clone(),

@@ -6,7 +6,7 @@ use api_types::Time;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState,
 };
-use api_types::internal::is_ended_by_edit;
+use api_types::internal::{ended_at, is_ended_by_edit};
 
 use super::{Message, Tone, clock, elapsed};
 use crate::context::Context;
@@ -91,7 +91,7 @@ fn continuation(
 ) -> String {
     match (ending, incident.resolved_at, recovering_since) {
         (Some(Ending::Recovered), ..) => {
-            let end = api_types::internal::ended_at(incident).unwrap_or(now);
+            let end = ended_at(incident).unwrap_or(now);
             let lasted = elapsed(incident.since, end);
             format!("(ended {} after {lasted})", clock(end, context, now))
         }

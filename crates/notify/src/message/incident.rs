@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, IncidentState, MemberState, TimelineEvent};
-use api_types::internal::course;
+use api_types::internal::{course, ended_at};
 use model::internal::{hosted, phrase_of_code};
 use model::verdict::Verdict;
 
@@ -16,6 +16,7 @@ use super::{MAX_NAMES, Message, clock, elapsed};
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
 use crate::ending::{Ending, closure_of, replacement};
+use crate::internal::UNSTORED_INCIDENT;
 use crate::notification::Change;
 use crate::text::list;
 
@@ -96,7 +97,7 @@ pub(super) fn describe_state(
 
 /// Adds the number of a stored incident, or `instead`.
 pub(super) fn identify(message: &mut Message, change: Change, id: u64, instead: Option<String>) {
-    if id == crate::internal::UNSTORED_INCIDENT {
+    if id == UNSTORED_INCIDENT {
         let hint = "not stored; if the coordinator restarts, close this alert yourself";
         message.fact("Incident", (change != Change::Resolved).then_some(hint));
     } else {
@@ -118,8 +119,7 @@ fn resembles_restart(incident: &Incident, context: &Context) -> bool {
         .evidence
         .as_ref()
         .is_some_and(|evidence| evidence.verdict == Verdict::Outage);
-    let lasted =
-        api_types::internal::ended_at(incident).map(|end| end.0.duration_since(incident.since.0));
+    let lasted = ended_at(incident).map(|end| end.0.duration_since(incident.since.0));
 
     is_outage
         && incident.deploy.is_none()

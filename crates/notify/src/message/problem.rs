@@ -9,7 +9,7 @@ use api_types::internal::{differing_errors, facts_in, weakness_cause_in, without
 use api_types::member_facts::{MemberFacts, MonitorEdit};
 use assessment::internal::{Assessment, Cause, Concern};
 use model::Reason;
-use model::internal::phrase;
+use model::internal::{ERROR_RESULT, phrase};
 use model::verdict::Verdict;
 
 use super::subjects::titled_members;
@@ -172,7 +172,7 @@ impl<'a> Problem<'a> {
 
     /// Returns whether the problem's description quotes the results of tools.
     pub(super) fn is_about_results(&self) -> bool {
-        self.incident.reason.as_deref() == Some(model::internal::ERROR_RESULT)
+        self.incident.reason.as_deref() == Some(ERROR_RESULT)
     }
 
     fn add_quote(&self, message: &mut Message) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Lenient;
 use api_types::incidents::{Incident, IncidentKind};
+use assessment::internal::WHOLE_MESH;
 use resource::{
     ChannelType, IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec,
 };
@@ -210,7 +211,7 @@ pub(super) fn route_incident(
             }
         }
     }
-    if incident.scope.as_deref() == Some(assessment::internal::WHOLE_MESH) {
+    if incident.scope.as_deref() == Some(WHOLE_MESH) {
         let owners = mesh_owners(resources);
         routed
             .audiences

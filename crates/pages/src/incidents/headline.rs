@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, WitnessState};
-use api_types::internal::recovered_at;
+use api_types::internal::{course, recovered_at};
 use api_types::member_facts::MemberFacts;
 
 use super::{IncidentPage, IncidentView};
@@ -95,6 +95,6 @@ impl IncidentView<'_> {
     /// Returns the lines about earlier episodes, and about a correction by late results.
     pub(super) fn course(&self) -> Vec<(&'static str, String)> {
         let clock = |time: Time| time.0.strftime("%F %T UTC").to_string();
-        api_types::internal::course(self.incident, self.facts, clock)
+        course(self.incident, self.facts, clock)
     }
 }

@@ -1,5 +1,7 @@
 //! The tabs of a monitor's page.
 
+use api_types::internal::REGION_PHASES;
+
 use super::MonitorView;
 
 /// A part of a monitor's page that has its own URL.
@@ -78,7 +80,7 @@ impl MonitorView<'_> {
                 ("probes", "failures")
             }
             (Some(Tab::Probes), _) => ("tab", "probes"),
-            (_, Some(phase)) => ("phase", api_types::internal::REGION_PHASES[phase]),
+            (_, Some(phase)) => ("phase", REGION_PHASES[phase]),
             (_, None) => ("tab", "latency"),
         }
     }

@@ -1,5 +1,6 @@
 //! Limits the faults of the modern era to the clients that use it.
 
+use mcp::internal::exempt_legacy_clients as exempt_in_check;
 use model::report::{CheckReport, StepReport};
 use model::{Class, Client, Era, Reason, Report, Step};
 
@@ -42,7 +43,7 @@ pub(super) fn exempt_legacy_clients(report: &mut Report) {
             Some(_) | None => is_failure || is_all_repeated,
         };
         if is_disproved {
-            mcp::internal::exempt_legacy_clients(check);
+            exempt_in_check(check);
         }
         if is_failure {
             detail.clone_from(&check.detail);

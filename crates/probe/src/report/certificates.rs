@@ -1,6 +1,7 @@
 //! Checks when the certificates of a connection expire.
 
 use mcp::Sequence;
+use model::internal::certificate_lifetime;
 use model::report::{Certificate, Connection};
 use model::{CheckId, Step};
 
@@ -30,7 +31,7 @@ pub(super) fn check_certificates(
 /// Returns the warning margin in seconds, based on the lifetime of the certificate that expires at
 /// `end`.
 fn margin(chain: &[Certificate], end: i64) -> i64 {
-    model::internal::certificate_lifetime(chain, end).map_or(CERTIFICATE_MARGIN, |lifetime| {
+    certificate_lifetime(chain, end).map_or(CERTIFICATE_MARGIN, |lifetime| {
         CERTIFICATE_MARGIN.min(lifetime / 3)
     })
 }

@@ -8,7 +8,7 @@ pub(super) use assessment::internal::Service;
 use assessment::internal::{Assessment, Closure};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::{AccessHistory, Explanations};
+use verdict::internal::{AccessHistory, Explanations, is_past_outage};
 use verdict::{Ms, Transition};
 
 use super::{Gaps, false_alarms};
@@ -129,7 +129,7 @@ impl Log {
             it.response().service,
         );
         self.latest = Some((transition.verdict, transition.since));
-        if verdict::internal::is_past_outage(transition) {
+        if is_past_outage(transition) {
             let from = it.since.min(transition.since);
             self.late.push((transition.at, from..transition.since));
             self.late

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use model::internal::failure as failure_phrase;
 use model::{Reason, Step};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,7 +44,7 @@ impl fmt::Display for Share {
         } = self;
         // So few probes do not support more precision than a tenth.
         let percent = ((self.ratio() * 10.0).round() * 10.0).clamp(10.0, 90.0);
-        let error = model::internal::failure(*reason, *http_status, Some(*step));
+        let error = failure_phrase(*reason, *http_status, Some(*step));
         write!(
             f,
             "About {percent}% of probes fail with {error} ({failures} of the last {probes})"

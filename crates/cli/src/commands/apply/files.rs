@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::MonitorId;
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
-use resource::internal::{FullDefinition, KEEP_MONITORS};
+use resource::internal::{FullDefinition, KEEP_MONITORS, parse_for_apply};
 
 use super::{Error, keep, url_list};
 use crate::maintenance_series::Series;
@@ -89,16 +89,15 @@ pub(super) fn read(
     });
 
     let mut kept = BTreeSet::new();
-    let read =
-        resource::internal::parse_for_apply(&Vec::from_iter(sources), &variable, &mut |entry| {
-            if entry.section == KEEP_MONITORS {
-                kept.insert(keep::read(&entry).map_err(|error| vec![error])?);
-            } else {
-                let planned = Series::read(entry.fields).map_err(|error| vec![error])?;
-                series.push((entry.name.to_owned(), planned));
-            }
-            Ok(())
-        });
+    let read = parse_for_apply(&Vec::from_iter(sources), &variable, &mut |entry| {
+        if entry.section == KEEP_MONITORS {
+            kept.insert(keep::read(&entry).map_err(|error| vec![error])?);
+        } else {
+            let planned = Series::read(entry.fields).map_err(|error| vec![error])?;
+            series.push((entry.name.to_owned(), planned));
+        }
+        Ok(())
+    });
     match read {
         Ok((file, definitions)) if problems.is_empty() => Ok(Contents {
             file,

@@ -2,6 +2,7 @@
 
 use api_types::gates::GateRequest;
 use clap::Args;
+use model::internal::parse_warmup;
 use model::monitor::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
 use model::{MonitorId, Period};
 use serde::de::DeserializeOwned;
@@ -15,7 +16,7 @@ const LIMIT_RATIO: f64 = 5.0;
 #[command(next_help_heading = "Gate rules")]
 pub(crate) struct RuleArgs {
     /// Time at the start in which results are ignored [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = model::internal::parse_warmup)]
+    #[arg(long, value_name = "TIME", value_parser = parse_warmup)]
     warmup: Option<Period>,
     /// Minimum time to observe after the warm-up before promoting [default: 5m]
     #[arg(long = "for", value_name = "TIME")]

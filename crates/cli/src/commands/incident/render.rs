@@ -8,7 +8,10 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentList, IncidentMember, IncidentSeverity, TimelineEntry, TimelineEvent,
 };
-use api_types::internal::recovered_at;
+use api_types::internal::{
+    course, ended_at, has_ended_without_recovery, recovered_at, with_note_numbers,
+};
+use model::internal::short_duration;
 
 use crate::table::{age, columns, join, plural, prose, seconds, table, text};
 use crate::{style, wrap};
@@ -75,7 +78,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
     let incident = &detail.incident;
     let length = duration(incident, now);
     let state = match (&incident.acknowledged_by, incident.is_resolved()) {
-        _ if api_types::internal::has_ended_without_recovery(incident, &detail.facts) => {
+        _ if has_ended_without_recovery(incident, &detail.facts) => {
             format!("closed after {length} without a recovery")
         }
         (_, true) => format!("resolved after {length}"),
@@ -103,7 +106,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
         out += &format!("\n{}", members(&incident.members));
     }
     // `Notified` sums up the deliveries, which would hide the notes and changes.
-    let mut changes = api_types::internal::with_note_numbers(&incident.timeline);
+    let mut changes = with_note_numbers(&incident.timeline);
     changes.retain(|(_, it)| it.event != TimelineEvent::Delivery);
     let entries = Vec::from_iter(changes.into_iter().map(|(number, it)| {
         let mut row = entry(it);
@@ -154,7 +157,7 @@ fn facts(detail: &IncidentDetail) -> String {
         ("Owner", distinct(|member| member.owner.as_ref())),
         ("Runbook", distinct(|member| member.runbook.as_ref())),
     ];
-    let course = api_types::internal::course(incident, &detail.facts, seconds);
+    let course = course(incident, &detail.facts, seconds);
     let course = course
         .into_iter()
         .map(|(label, line)| (label, prose(&line)));
@@ -279,6 +282,6 @@ fn entry(entry: &TimelineEntry) -> [String; 3] {
 
 /// Returns how long the incident's problem has lasted.
 fn duration(incident: &Incident, now: Time) -> String {
-    let end = api_types::internal::ended_at(incident).unwrap_or(now);
-    model::internal::short_duration(end.0.as_second() - incident.since.0.as_second())
+    let end = ended_at(incident).unwrap_or(now);
+    short_duration(end.0.as_second() - incident.since.0.as_second())
 }

@@ -6,6 +6,7 @@ use api_types::monitors::{ManagedBy, Monitor};
 use clap::Args;
 use model::file::{Format, MAX_FILE_BYTES, MAX_MONITORS};
 
+use model::internal::export_problem;
 use resource::Kind;
 
 use super::Error;
@@ -127,10 +128,7 @@ pub(crate) async fn export_all(
 /// definition. Releases up to 0.5.0 stored such monitors.
 fn add_or_keep(definitions: &mut Definitions, monitor: &Monitor) -> Result<(), Error> {
     let definition = monitor.definition();
-    let Some(problem) = definition
-        .as_ref()
-        .and_then(model::internal::export_problem)
-    else {
+    let Some(problem) = definition.as_ref().and_then(export_problem) else {
         return definitions.add(monitor).map(drop).map_err(Error::Conflict);
     };
 

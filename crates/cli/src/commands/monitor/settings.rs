@@ -2,6 +2,7 @@
 
 use clap::Args;
 use model::file::{self, DefinitionFile, Format, Problems, Source};
+use model::internal::clear_preset_span;
 use model::{MonitorDefinition, MonitorId};
 use serde_json::{Map, Value, json};
 
@@ -72,7 +73,7 @@ impl Settings {
         if self.set.iter().any(is_preset)
             && let Some(policy) = fields.get_mut("policy")
         {
-            model::internal::clear_preset_span(policy);
+            clear_preset_span(policy);
         }
         self.set
             .iter()
@@ -162,7 +163,7 @@ pub(crate) fn unset(fields: &mut Value, field: &str) -> bool {
     if field == "policy.preset"
         && let Some(policy) = fields.get_mut("policy")
     {
-        model::internal::clear_preset_span(policy);
+        clear_preset_span(policy);
     }
     let path = path(field);
     let header = same_header(fields, &path);

@@ -1,7 +1,7 @@
 //! `parallax monitor edit --try`: makes the monitor's agents try an edit before it is saved.
 
 use api_types::internal::MonitorTrial;
-use model::internal::has_assertion;
+use model::internal::{has_assertion, slow_call};
 use model::{MonitorDefinition, MonitorId};
 
 use super::Error;
@@ -35,7 +35,7 @@ pub(super) async fn run(
     let is_sound = !reports.is_empty() && reports.iter().all(has_passed);
     let details = ToolDetails {
         call_results: Some(trial.call_results.into_iter().map(Into::into).collect()),
-        slow_call: reports.iter().copied().find_map(model::internal::slow_call),
+        slow_call: reports.iter().copied().find_map(slow_call),
         ..ToolDetails::default()
     };
 

@@ -4,7 +4,7 @@ use dial::{Dialer, DialerOptions};
 use model::internal::Usage;
 use model::{MonitorDefinition, Report};
 use probe::Contact;
-use probe::internal::Template;
+use probe::internal::{Surveyed, Template, run as run_probe};
 use tokio_util::sync::CancellationToken;
 
 use super::claude::NetworkRules;
@@ -51,9 +51,9 @@ pub(crate) async fn try_monitor(
     job.plan.keep_listing = true;
     let rules = NetworkRules::of(&definition, &dialer).map_err(|error| error.to_string())?;
 
-    let probe::internal::Surveyed {
+    let Surveyed {
         survey, readings, ..
-    } = probe::internal::run(
+    } = run_probe(
         &template.dialer(&dialer),
         job.clone(),
         &template.extras.with_other_era(),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use model::internal::failure as failure_phrase;
 use model::regional::RegionalResult;
 
 use super::document::{describe, from};
@@ -116,5 +117,5 @@ fn plain_result(report: &model::Report) -> String {
         return crate::results::outcome_label(report);
     };
     let status = report.failed_step().and_then(|it| it.http_status);
-    model::internal::failure(failure.reason, status, Some(failure.step))
+    failure_phrase(failure.reason, status, Some(failure.step))
 }

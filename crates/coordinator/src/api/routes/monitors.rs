@@ -2,6 +2,7 @@
 
 use api_types::apply::{ApplyOutcome, ApplyRequest};
 use api_types::credential::CredentialRequest;
+use api_types::internal::StatusDetail;
 use api_types::monitors::{Monitor, MonitorList, MonitorRequest};
 use api_types::recipients::Recipients;
 use api_types::transitions::TransitionList;
@@ -125,7 +126,7 @@ pub(super) fn states() -> [Operation; 4] {
             "getStatus",
             "Get a monitor's verdict, its evidence and the state of each region.",
         )
-        .response::<api_types::internal::StatusDetail>(OK)
+        .response::<StatusDetail>(OK)
         .errors(&[INVALID]),
         Operation::get(
             "/api/v1/monitors/{id}/recipients",

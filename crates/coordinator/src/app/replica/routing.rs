@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use store::DynStore;
 use store_postgres::PostgresStore;
+use store_postgres::internal::allows_window_parts;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -76,7 +77,7 @@ pub(super) async fn read_pages(
 ) -> Result<(resource::ResourceSet, PrivateNames), store::StoreError> {
     let shared = DynStore::new(store.clone());
     // Window parts came in the same release as pages on `http-listen`.
-    if !store_postgres::internal::allows_window_parts(store).await? {
+    if !allows_window_parts(store).await? {
         shared_port::record_older_pages(&shared).await?;
     }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use backup::Place;
 use store_rocksdb::OpenError;
+use store_rocksdb::internal::downgrade as downgrade_store;
 use telemetry::daemon;
 
 use crate::cluster::DatabaseArgs;
@@ -166,7 +167,7 @@ pub(super) fn rotate_key(folder: DataDirArgs, new: Option<&Path>) -> anyhow::Res
 fn downgrade(folder: DataDirArgs) -> anyhow::Result<String> {
     let (folder, key) = folder.resolve()?;
     let seed = u64::try_from(telemetry::clock::wall().as_microsecond()).unwrap_or_default();
-    let result = store_rocksdb::internal::downgrade(&folder, seed, key.as_deref());
+    let result = downgrade_store(&folder, seed, key.as_deref());
     // Even a failed attempt can create files.
     let owned = match_directory_owner(&folder);
     let done = result?;

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::Parser;
 use store_postgres::Migration;
+use store_postgres::internal::migrate_and_repair;
 use tokio::runtime::Runtime;
 
 use crate::cluster::DatabaseArgs;
@@ -96,7 +97,7 @@ pub(super) fn runtime() -> std::io::Result<Runtime> {
 
 fn migrate(database: &DatabaseArgs) -> anyhow::Result<String> {
     let url = database.required_url()?;
-    let migration = runtime()?.block_on(store_postgres::internal::migrate_and_repair(&url));
+    let migration = runtime()?.block_on(migrate_and_repair(&url));
     let (migration, has_added_keys) = migration.context("database-url")?;
     Ok(match migration {
         Migration { from: 0, to } => format!("Created schema version {to} in {url}."),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use store_postgres::DatabaseUrl;
+use store_postgres::internal::rotate_key;
 
 use crate::cluster::DatabaseArgs;
 use crate::offline::{DataDirArgs, runtime};
@@ -45,7 +46,7 @@ impl Args {
         let new = set(self.new_key_file).context(
             "new-key-file: is not set; a database requires it. Create a key with `openssl rand -hex 32`",
         )?;
-        let rotated = store_postgres::internal::rotate_key(url, &old, &new);
+        let rotated = rotate_key(url, &old, &new);
         let key = runtime()?.block_on(rotated).context("rotate-key")?;
         Ok(format!(
             "{url} is now encrypted with key {key}; give every replica {} as --secrets-key-file, \

@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::internal::Usage;
+use model::internal::{Usage, required_capabilities};
 use model::monitor::HttpVersions;
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
 use model::{Monitor, MonitorDefinition, MonitorSpec};
-use rpc::internal::v1;
+use rpc::internal::{encode_probe, v1};
 use verdict::transition::Said;
 
 use super::selection::{Availability, Candidate, MAX_AGENTS};
@@ -63,7 +63,7 @@ impl OnDemandRunner {
         let item = v1::ScheduleItem {
             monitor_id: monitor.id.to_string(),
             generation: monitor.generation,
-            probe: Some(rpc::internal::encode_probe(&spec)),
+            probe: Some(encode_probe(&spec)),
             ..Default::default()
         };
         let Some(item) = credentials.add_token(&monitor.id, item) else {
@@ -93,7 +93,7 @@ impl OnDemandRunner {
         let is_basic = spec.authorization.is_none()
             && spec.client_key.is_none()
             && spec.http == HttpVersions::Any;
-        let options = model::internal::required_capabilities(spec);
+        let options = required_capabilities(spec);
         for member in members {
             let agent = &member.location.agent;
             let is_able = (is_basic || self.commands.has_complete_on_demand(agent))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::monitor::FieldError;
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
 use model::{Monitor, MonitorDefinition, Report, Step};
-use rpc::internal::v1;
+use rpc::internal::{encode_probe, v1};
 use store::{DynStore, StoreError};
 use tokio_util::sync::CancellationToken;
 
@@ -56,7 +56,7 @@ impl OnDemandRunner {
             .selection
             .choose(&members)
             .map_err(OnDemandError::Fields)?;
-        let encoded = rpc::internal::encode_probe(&probe.spec);
+        let encoded = encode_probe(&probe.spec);
         self.dispatch(key, probe, encoded, choices).await
     }
 

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use api_types::internal::is_private;
+use api_types::internal::{added_delay, is_private};
 use model::trace::{Trace, TraceEnd};
 
 use super::AgentTrace;
@@ -90,7 +90,7 @@ pub(super) fn summary(traces: &[AgentTrace], is_stalled: bool) -> String {
 pub(super) fn delay(traces: &[AgentTrace]) -> Option<String> {
     let first @ AgentTrace { agent, trace, .. } = traces.first()?;
     let usual = first.usual.as_ref().map(|it| &it.trace);
-    let delay = api_types::internal::added_delay(trace, usual)?;
+    let delay = added_delay(trace, usual)?;
     let name = |number: u8| {
         let hop = trace.hops.iter().find(|it| it.hop == number);
         hop.and_then(|it| it.answers.first()).map_or_else(

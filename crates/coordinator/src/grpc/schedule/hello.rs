@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rpc::internal::v1;
+use rpc::internal::{unknown_options, v1};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
@@ -37,7 +37,7 @@ pub(super) fn record_address(state: &Arc<AppState>, agent: &str, certificate: &A
 
 /// Returns the monitor fields that an agent is too old to apply.
 pub(super) fn unsupported_fields(hello: &v1::WatchHello) -> Vec<&'static str> {
-    let mut fields = rpc::internal::unknown_options(hello);
+    let mut fields = unknown_options(hello);
     fields.extend((!hello.shows_certificates).then_some(CLIENT_CERT));
     fields
 }

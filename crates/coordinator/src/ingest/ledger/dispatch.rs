@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use prost::Message as _;
-use rpc::internal::v1;
+use rpc::internal::{convert, v1, without_response};
 use store::Kept;
 
 use super::Delivery;
@@ -49,10 +49,7 @@ pub(super) fn dispatch_record(
         }
         // The ledger counted the gap when it applied it.
         Some(v1::record::Kind::Gap(_)) => Ok(()),
-        None => Err(rpc::internal::convert::ConvertError::new(
-            "kind",
-            "is missing",
-        )),
+        None => Err(convert::ConvertError::new("kind", "is missing")),
     };
     if let Err(error) = result
         && !delivery.is_replayed
@@ -146,7 +143,7 @@ fn for_each_stored(
 
 /// Encodes a record for the store, without the response to a failed probe. Its incident keeps that.
 pub(super) fn encode(record: &v1::Record) -> Vec<u8> {
-    let stripped = rpc::internal::without_response(record);
+    let stripped = without_response(record);
     stripped.as_ref().unwrap_or(record).encode_to_vec()
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Source};
-use resource::internal::FullDefinition;
+use resource::internal::{FullDefinition, parse_with_options};
 
 /// Limits on the number of files and their total size, well above what the maximum number of
 /// monitors needs.
@@ -37,7 +37,7 @@ pub(super) fn parse(contents: &Contents) -> Result<(DefinitionFile, Vec<FullDefi
         Some(Source { name, text, format })
     });
     let variable = |name: &str| std::env::var(name).ok();
-    let parsed = resource::internal::parse_with_options(&sources.collect::<Vec<_>>(), &variable);
+    let parsed = parse_with_options(&sources.collect::<Vec<_>>(), &variable);
     parsed.map_err(|problems| problems.to_string())
 }
 

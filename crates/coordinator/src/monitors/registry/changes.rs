@@ -2,6 +2,7 @@
 
 use api_types::monitors::PutChange;
 use http::StatusCode;
+use model::internal::export_problem;
 use model::monitor::FieldChange;
 use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
 use store::Store as _;
@@ -222,7 +223,7 @@ impl Registry {
         validate(&id, &spec)?;
         // A script may keep applying a monitor that an earlier release accepted.
         if before != Some(&spec)
-            && let Some(problem) = model::internal::export_problem(&spec)
+            && let Some(problem) = export_problem(&spec)
         {
             return Err(RegistryError::Fields(vec![problem]));
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::internal::HostFault;
+use model::internal::required_capabilities;
 use model::{MonitorDefinition, MonitorSpec};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
@@ -26,7 +27,7 @@ pub(crate) struct Selector {
 impl Selector {
     /// Copies the fields from `spec`.
     pub(crate) fn of(spec: &MonitorDefinition) -> Self {
-        let mut needs = Vec::from_iter(model::internal::required_capabilities(spec));
+        let mut needs = Vec::from_iter(required_capabilities(spec));
         needs.extend(spec.client_key.as_ref().map(|_| CLIENT_CERT.to_owned()));
         Self {
             regions: spec.regions.clone(),

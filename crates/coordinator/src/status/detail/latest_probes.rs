@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::internal::FailedProbe;
 use model::Outcome;
+use model::internal::without_codes;
 
 use super::MonitorDetail;
 use crate::status::monitor_states::FailingPart;
@@ -59,7 +60,7 @@ impl MonitorDetail {
                 step: failure.step,
                 reason: failure.reason,
                 http_status: probe.facts().http_status,
-                finding: model::internal::without_codes(probe.detail.as_deref()?).to_owned(),
+                finding: without_codes(probe.detail.as_deref()?).to_owned(),
             };
             Some((agent.clone(), failed.into()))
         });

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
+use contract::internal::is_behind;
 use contract::{Known, Seen, Sighting, Standing, ToolListError};
 use model::internal::ToolReview;
 use model::monitor::{ContractPin, ContractSpec};
@@ -136,7 +137,7 @@ impl Contract {
     pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
         let is_changed = self.is_drifting()
             && self.standing.is_changed(agent, &self.spec.degrade_on)
-            && !contract::internal::is_behind(&self.standing, agent);
+            && !is_behind(&self.standing, agent);
         if outcome == Outcome::Ok && (is_changed || self.is_rejected(agent)) {
             return Outcome::Degraded {
                 checks: vec![CheckId::ContractBaseline],

@@ -5,9 +5,14 @@ mod agents;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
+use model::internal::affects_result;
 use model::{MonitorSpec, RegionState, Step};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{AddressView, Baselines, Finding, finding_list, network_findings};
+use verdict::internal::{
+    AddressView, Baselines, Finding, Rollout as VersionRollout, addresses_with_unreached,
+    current_place, finding_list, handle_probe_edit, network_findings, require_public_ipv4,
+    rollout as version_rollout, set_unjudged_steps,
+};
 use verdict::transition::Share;
 use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
 
@@ -22,7 +27,7 @@ pub(crate) struct MonitorView {
     pub(crate) verdict: CurrentVerdict,
     pub(crate) share: Option<Share>,
     pub(crate) place: Option<String>,
-    pub(crate) rollout: Option<verdict::internal::Rollout>,
+    pub(crate) rollout: Option<VersionRollout>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) addresses: Vec<AddressView>,
     pub(crate) suspicion: Option<Suspicion>,
@@ -107,7 +112,7 @@ impl MonitorStates {
     /// Records an edit that [`probe_hash`] cannot detect, because it is outside the spec.
     pub(crate) fn record_probe_edit(&self, monitor: &str) {
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
-            verdict::internal::handle_probe_edit(&mut entry.evaluator);
+            handle_probe_edit(&mut entry.evaluator);
             entry.results.handle_edit();
         }
     }
@@ -116,7 +121,7 @@ impl MonitorStates {
     pub(crate) fn require_public_ipv4(&self, monitor: &str, is_required: bool) {
         let mut state = self.lock();
         if let Some(entry) = state.monitors.get_mut(monitor) {
-            verdict::internal::require_public_ipv4(&mut entry.evaluator, is_required);
+            require_public_ipv4(&mut entry.evaluator, is_required);
             state.collect_output(monitor);
             self.unlock_and_wake(state);
         }
@@ -146,7 +151,7 @@ impl MonitorStates {
             let mut shared: Vec<_> = shared.collect();
             shared.shrink_to_fit();
             entry.evaluator.assign(shared, at);
-            verdict::internal::set_unjudged_steps(&mut entry.evaluator, unjudged_steps, at);
+            set_unjudged_steps(&mut entry.evaluator, unjudged_steps, at);
             let after = entry.evaluator.panel().witnesses().to_vec();
             let agents = after.iter().map(|witness| &witness.agent[..]);
             entry.contract.assign(agents, at);
@@ -208,8 +213,8 @@ impl MonitorStates {
         };
         let panel = evaluator.panel();
         let view = MonitorView {
-            place: verdict::internal::current_place(evaluator),
-            rollout: verdict::internal::rollout(evaluator, &state.mesh, at),
+            place: current_place(evaluator),
+            rollout: version_rollout(evaluator, &state.mesh, at),
             verdict: if is_brief {
                 evaluator.standing().clone()
             } else {
@@ -223,7 +228,7 @@ impl MonitorStates {
             addresses: if is_brief {
                 Vec::new()
             } else {
-                verdict::internal::addresses_with_unreached(evaluator, |agent| {
+                addresses_with_unreached(evaluator, |agent| {
                     let mut regions = entry.regions.values();
                     regions.find_map(|region| region.failed_address(agent))
                 })
@@ -249,7 +254,7 @@ pub(super) fn probe_hash(spec: &MonitorSpec) -> u64 {
     );
     let fields = all.as_object().into_iter().flatten();
     fields
-        .filter(|(name, _)| model::internal::affects_result(name))
+        .filter(|(name, _)| affects_result(name))
         .for_each(|it| it.hash(&mut hasher));
     hasher.finish()
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::Outcome;
+use model::internal::response;
 use rpc::internal::convert::{self, ConvertError};
-use rpc::internal::{NOT_CHECKED, v1};
+use rpc::internal::{NOT_CHECKED, states_quota, v1};
 use verdict::internal::{ProbeResult, Timing, handle_result, tool_with_wrong_results};
 use verdict::{Ms, Seen};
 
@@ -135,7 +136,7 @@ impl MonitorStates {
     pub(in crate::status) fn captures_responses(&self, monitor: &str) -> bool {
         let state = self.lock();
         let entry = state.monitors.get(monitor);
-        entry.is_some_and(|entry| model::internal::response::is_captured(&entry.labels))
+        entry.is_some_and(|entry| response::is_captured(&entry.labels))
     }
 
     /// Returns examples of the ways in which a monitor has recently failed.
@@ -289,7 +290,7 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
 
 /// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for all clients.
 fn http_status(record: &v1::ProbeOutcome) -> Option<u16> {
-    if rpc::internal::states_quota(record) {
+    if states_quota(record) {
         return None;
     }
     let status = record.detail.as_ref()?.http_status.try_into().ok();

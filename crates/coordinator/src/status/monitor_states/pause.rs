@@ -1,5 +1,6 @@
 //! Applies the pause or the resumption of a monitor.
 
+use verdict::internal::pause as pause_transition;
 use verdict::{Ms, Witness};
 
 use super::State;
@@ -11,8 +12,7 @@ impl State {
         let Some(entry) = self.monitors.get_mut(monitor) else {
             return;
         };
-        let Some(transition) = verdict::internal::pause(&mut entry.evaluator, entry.is_paused, at)
-        else {
+        let Some(transition) = pause_transition(&mut entry.evaluator, entry.is_paused, at) else {
             return;
         };
         if entry.backlog.is_frozen {

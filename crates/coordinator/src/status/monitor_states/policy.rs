@@ -6,6 +6,10 @@ use std::time::Instant;
 use api_types::internal::SlowRegion;
 use model::MonitorSpec;
 use model::monitor::OutageRule;
+use verdict::internal::{
+    ProbedPath, handle_deploy, ignore_slowness, probed_paths, slow_probes, stop_address_checks,
+    usual_round_trips,
+};
 use verdict::{Ms, Policy, Rule, Witness};
 
 use super::MonitorStates;
@@ -60,7 +64,7 @@ impl MonitorStates {
 
         let was_skipped = std::mem::replace(&mut entry.skips_address_checks, is_skipped);
         if is_skipped && !was_skipped {
-            verdict::internal::stop_address_checks(&mut entry.evaluator);
+            stop_address_checks(&mut entry.evaluator);
             state.publish(monitor);
         }
     }
@@ -68,7 +72,7 @@ impl MonitorStates {
     /// Sets whether a monitor ignores the warning about a slow server.
     pub(crate) fn ignore_slowness(&self, monitor: &str, is_ignored: bool) {
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
-            verdict::internal::ignore_slowness(&mut entry.evaluator, is_ignored);
+            ignore_slowness(&mut entry.evaluator, is_ignored);
         }
     }
 
@@ -76,22 +80,20 @@ impl MonitorStates {
     pub(crate) fn set_deploy(&self, monitor: &str, running_since: Option<Ms>, now: Instant) {
         let since = running_since.map(|wall| self.clock.monotonic(wall));
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
-            verdict::internal::handle_deploy(&mut entry.evaluator, since, self.clock.ms(now));
+            handle_deploy(&mut entry.evaluator, since, self.clock.ms(now));
         }
     }
 
     /// Returns where each agent last reached a monitor's target, or `None` if it does not exist.
-    pub(crate) fn probed_paths(&self, monitor: &str) -> Option<Vec<verdict::internal::ProbedPath>> {
-        Some(verdict::internal::probed_paths(
-            &self.lock().monitors.get(monitor)?.evaluator,
-        ))
+    pub(crate) fn probed_paths(&self, monitor: &str) -> Option<Vec<ProbedPath>> {
+        Some(probed_paths(&self.lock().monitors.get(monitor)?.evaluator))
     }
 
     /// Returns each agent's usual round trip in milliseconds, or `None` if the monitor does not exist.
     pub(crate) fn usual_round_trips(&self, monitor: &str) -> Option<BTreeMap<String, u16>> {
         let state = self.lock();
         let entry = state.monitors.get(monitor)?;
-        Some(verdict::internal::usual_round_trips(&entry.evaluator).collect())
+        Some(usual_round_trips(&entry.evaluator).collect())
     }
 
     /// Returns the regions whose latest probes are slow, or `None` if the monitor does not exist.
@@ -105,8 +107,7 @@ impl MonitorStates {
 
         let state = self.lock();
         let entry = state.monitors.get(monitor)?;
-        let mut probes =
-            verdict::internal::slow_probes(&entry.evaluator, &state.mesh, self.clock.ms(now));
+        let mut probes = slow_probes(&entry.evaluator, &state.mesh, self.clock.ms(now));
         probes.sort_by_key(|(_, took, _)| *took);
 
         let regions = probes.into_iter().map(|(region, took, usual)| {

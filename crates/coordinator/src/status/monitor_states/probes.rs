@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use model::Outcome;
 use model::internal::WidgetReport;
-use rpc::internal::v1;
+use rpc::internal::{v1, working_era};
 use smallvec::SmallVec;
 
 use super::RecordContext;
@@ -39,7 +39,7 @@ impl FailingPart {
         let issuer = Some(&record.failing_issuer).filter(|it| !it.is_empty());
         let part = Self {
             issuer: issuer.map(|it| model::text::line(it, 260)),
-            working_era: rpc::internal::working_era(record),
+            working_era: working_era(record),
         };
         (part != Self::default()).then(|| Box::new(part))
     }

@@ -10,6 +10,7 @@ use std::time::Instant;
 use model::RegionState;
 use model::verdict::{Flag, Verdict};
 use parking_lot::MutexGuard;
+use verdict::internal::{current_place, finding_list, lacks_quorum};
 use verdict::{Mesh, Ms};
 
 use super::{MonitorEntry, MonitorStates, Region};
@@ -115,11 +116,9 @@ impl MonitorEntry {
     fn verdict_row(&self) -> VerdictRow {
         let standing = self.evaluator.standing();
         let is_outage = standing.verdict == Verdict::Outage;
-        let is_weak = || {
-            verdict::internal::lacks_quorum(&standing.evidence)
-                || standing.flags.contains(&Flag::WeaklyAttested)
-        };
-        let list = verdict::internal::finding_list(&self.evaluator);
+        let is_weak =
+            || lacks_quorum(&standing.evidence) || standing.flags.contains(&Flag::WeaklyAttested);
+        let list = finding_list(&self.evaluator);
         let findings = list.into_iter().flat_map(|list| &list.open);
         VerdictRow {
             verdict: standing.verdict,
@@ -127,7 +126,7 @@ impl MonitorEntry {
             is_tool_outage: is_outage && standing.evidence.level > 0,
             is_weak_outage: is_outage && is_weak(),
             reason: standing.reason.clone(),
-            place: verdict::internal::current_place(&self.evaluator),
+            place: current_place(&self.evaluator),
             network_findings: findings
                 .map(|finding| (finding.symptom, finding.place.clone()))
                 .collect(),

@@ -4,7 +4,9 @@ use api_types::agents::{AgentList, Token};
 use api_types::internal::{AgentNetwork, Installer};
 use axum::Extension;
 use axum::extract::Path;
+use dial::internal::proxy_argument;
 use http::{Request, StatusCode};
+use model::internal::agent_command;
 use pages::internal::{FormContent, FormPage, Input};
 use serde_json::Map;
 
@@ -72,7 +74,7 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     };
     let command = match installer {
         Some(it) => it.install_line(&token.token, false, &network),
-        None => model::internal::agent_command(&token.agent, &token.token) + &network.flags(),
+        None => agent_command(&token.agent, &token.token) + &network.flags(),
     };
     page(&visit, &token.agent, Some(command)).await
 }
@@ -101,9 +103,7 @@ fn declare_network(form: &mut Form<'_>) {
 
 fn read_network(form: &Form<'_>) -> Result<AgentNetwork, Failure> {
     let proxy = |name: &str| {
-        let url = form
-            .text(name)
-            .map(|url| dial::internal::proxy_argument(&url));
+        let url = form.text(name).map(|url| proxy_argument(&url));
         url.transpose()
             .map_err(|problem| Failure::field(&format!("/{name}"), problem))
     };

@@ -3,6 +3,7 @@
 use api_types::resources::{Resource, StoredChannels, StoredRoutes};
 use axum::Extension;
 use pages::internal::{Input, Item};
+use resource::internal::Channel;
 use resource::{ChannelSpec, RouteSpec};
 use serde_json::{Value, json};
 
@@ -102,9 +103,7 @@ fn item<S>(
 }
 
 fn channel(spec: &ChannelSpec) -> String {
-    resource::internal::Channel::from(spec)
-        .service()
-        .to_string()
+    Channel::from(spec).service().to_string()
 }
 
 fn route(spec: &RouteSpec) -> String {

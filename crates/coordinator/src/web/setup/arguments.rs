@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use api_types::Lenient;
 use api_types::contract::{Contract, LockFile};
 use model::MonitorId;
+use model::internal::ToolChoice;
 use model::text::line;
 use pages::internal::{Field, Input};
 use serde::{Deserialize, Serialize};
@@ -70,7 +71,7 @@ impl Property {
 
 impl Tool {
     fn read_all(definitions: &[Value]) -> Vec<Self> {
-        let suggested = model::internal::ToolChoice::suggest(definitions);
+        let suggested = ToolChoice::suggest(definitions);
         let tools = definitions.iter().filter_map(|definition| {
             let mut tool = Self::deserialize(definition).ok()?;
             tool.rank = suggested.iter().position(|choice| choice.name == tool.name);

@@ -9,6 +9,7 @@ use api_types::monitors::{ManagedBy, Monitor};
 use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
+use model::internal::cold_start;
 use model::monitor::Grant;
 use model::{MonitorDefinition, MonitorId, MonitorSpec, TargetUrl};
 use serde_json::json;
@@ -297,7 +298,7 @@ async fn submit(
     let is_changed = !matches!(mode, Mode::Edit(it) if trial::is_same_request(&it.spec, &draft));
     let mut notice = tried;
     if form.get("action") == trial::SAVE_WITH_LONGER_TIMEOUTS {
-        model::internal::cold_start::lengthen(spec.spec_mut());
+        cold_start::lengthen(spec.spec_mut());
         notice = untried;
     } else if is_trial || (is_changed && form.get("action") != trial::SAVE_ANYWAY) {
         apply(form, &id, &spec, generation, true).await?;

@@ -9,7 +9,7 @@ mod pending;
 
 use std::sync::Arc;
 
-use auth::internal::UserTokens;
+use auth::internal::{UserTokens, removable_scopes};
 use axum::Router;
 use axum::routing::get;
 use http::StatusCode;
@@ -78,11 +78,7 @@ pub(super) async fn begin(
     let (mut client, login) = begun.map_err(|error| failure(&choices::explain(&error)))?;
     client.uses_loopback |= callback != Some(own.as_str());
 
-    let offered = Vec::from_iter(
-        auth::internal::removable_scopes(&login)
-            .into_iter()
-            .map(str::to_owned),
-    );
+    let offered = Vec::from_iter(removable_scopes(&login).into_iter().map(str::to_owned));
     let pending = visit.web.logins.add(form, client, login)?;
     if plan.request.scope.is_none() && !offered.is_empty() {
         return callback::choose_scopes(visit, &pending, offered, None).await;

@@ -2,7 +2,7 @@
 
 use model::CheckId;
 use model::expect::Assertion;
-use model::internal::{AssertionOffer, ResultPreview};
+use model::internal::{AssertionOffer, ResultPreview, slow_call};
 use model::monitor::CallSpec;
 use pages::internal::Input;
 use serde_json::json;
@@ -27,7 +27,7 @@ impl TrialResults {
             .filter_map(|result| result.report.as_ref());
         form.content
             .warnings
-            .extend(reports.clone().find_map(model::internal::slow_call));
+            .extend(reports.clone().find_map(slow_call));
         let note = reports
             .filter(|report| report.outcome.reason().is_none())
             .flat_map(model::Report::violations)

@@ -1,6 +1,7 @@
 //! The grounds that a transition states: its evidence, flags and explanation.
 
 use model::Reason;
+use model::internal::with_status;
 use model::verdict::{Fault, Flag, Verdict};
 
 use crate::current::{CurrentVerdict, is_partial};
@@ -27,7 +28,7 @@ pub(super) fn explain(view: &View, change: &mut Transition) -> Option<Share> {
     let mut samples = view.samples.level(next.evidence.level).of(Set::MAX);
     let latest = samples.rfind(|it| it.observation.error().is_some_and(is_cause));
     let why = sentence_with_share(&next, share.as_ref());
-    change.why = model::internal::with_status(&why, latest.map(|it| it.status));
+    change.why = with_status(&why, latest.map(|it| it.status));
     share
 }
 

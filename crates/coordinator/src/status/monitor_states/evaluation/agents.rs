@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use rpc::convert::{self, ConvertError};
 use rpc::internal::v1;
-use verdict::internal::{SelfTestResult, handle_self_test};
+use verdict::internal::{SelfTestResult, handle_self_test, restore_agent};
 use verdict::{Ms, SelfTest};
 
 use crate::status::monitor_states::eligibility::self_test;
@@ -29,7 +29,7 @@ impl MonitorStates {
     /// Adds an agent at startup. It had been absent for `absence` when the coordinator stopped.
     pub(crate) fn restore_agent(&self, agent: &str, absence: Ms, now: Instant) {
         self.update_mesh(now, |state, at| {
-            verdict::internal::restore_agent(&mut state.mesh, agent, absence, at);
+            restore_agent(&mut state.mesh, agent, absence, at);
         });
     }
 
