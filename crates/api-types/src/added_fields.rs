@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::phases::RegionPhases;
 
-/// An optional field that a schema of the API has in addition to those of its Rust type.
+/// A field that a schema of the API has in addition to those of its Rust type.
 #[derive(Debug, Clone, Copy)]
 pub struct AddedField {
     /// The names of the schemas that have the field.
@@ -14,6 +14,8 @@ pub struct AddedField {
     pub name: &'static str,
     /// Returns the schema of its value.
     pub value: fn(&mut SchemaGenerator) -> Schema,
+    /// Whether every response has it.
+    pub is_required: bool,
     /// Its description in the OpenAPI document.
     pub description: &'static str,
 }
@@ -29,6 +31,7 @@ impl AddedField {
         ],
         name: "place",
         value: SchemaGenerator::subschema_for::<String>,
+        is_required: false,
         description: "The smallest place that has the affected agents and none that succeeds, such \
             as `region:eu`, `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent \
             unless only some agents are affected.",
@@ -38,6 +41,7 @@ impl AddedField {
         schemas: &["Latency"],
         name: "p90_ms",
         value: SchemaGenerator::subschema_for::<f64>,
+        is_required: false,
         description: "90th percentile, in milliseconds.",
     };
     /// The 95th percentile in history.
@@ -45,6 +49,7 @@ impl AddedField {
         schemas: &["HistoryLatency"],
         name: "p95_ms",
         value: SchemaGenerator::subschema_for::<f64>,
+        is_required: false,
         description: "95th percentile, in milliseconds.",
     };
     /// The phases of a region in a status.
@@ -52,6 +57,7 @@ impl AddedField {
         schemas: &["RegionStatus"],
         name: "phases",
         value: SchemaGenerator::subschema_for::<RegionPhases>,
+        is_required: true,
         description: "Where the probes of `latency` spent their time.",
     };
     /// All added fields.

@@ -62,6 +62,11 @@ impl Schemas {
             for name in field.schemas {
                 if let Some(schema) = components.get_mut(*name) {
                     schema["properties"][field.name] = value.clone();
+                    if field.is_required
+                        && let Some(required) = schema["required"].as_array_mut()
+                    {
+                        required.push(field.name.into());
+                    }
                 }
             }
         }
