@@ -327,7 +327,8 @@ fn source_files_are_short() {
 #[test]
 fn internal_items_are_imported() {
     for file in files(&root().join("crates"), &["rs"]) {
-        if file.ends_with("tests.rs") || file.iter().rev().take(4).any(|part| part == "tests") {
+        let mut parts = file.strip_prefix(root()).unwrap().iter();
+        if file.to_string_lossy().ends_with("tests.rs") || parts.any(|part| part == "tests") {
             continue;
         }
 
