@@ -401,3 +401,16 @@ fn an_update_cites_no_edit_deploy_or_start_of_a_monitor_that_its_title_omits() {
         }
     }
 }
+
+#[test]
+fn a_name_that_has_moved_to_a_blocked_address_leads_to_its_dns_record() {
+    let mut moved = incident("dns_blocked_addr", "X");
+    moved.members[0].reason.clone_from(&moved.reason);
+    let context = context(json!({ "facts": { "docs": { "cause": "blocked_address" } } }));
+
+    let text = short::message(Change::Opened, &moved, &context, moved.since).plain(4_000);
+    assert!(
+        text.contains("Next step: Check the host's DNS record."),
+        "{text}"
+    );
+}

@@ -2,8 +2,8 @@
 
 use api_types::incidents::{Incident, IncidentKind};
 use assessment::internal::{
-    Area, Assessment, Cause, EVERYWHERE, Part, Symptom, address_symptom, names, regional_sides,
-    sides,
+    Area, Assessment, Cause, EVERYWHERE, Lockout, Part, Symptom, address_symptom, names,
+    regional_sides, sides,
 };
 use model::Reason;
 use model::internal::{Advice, login, next_step};
@@ -57,6 +57,9 @@ const AGENT_NETWORK: &str =
 /// The first step when the server blocks every agent that reports.
 const BLOCKED: &str = "Allow the blocked agents in the server's firewall or CDN, and check the \
                        other agents with: parallax agents list";
+
+/// The first step when agents that used to reach the server may not reach its new address.
+const MOVED_NAME: &str = "Check the host's DNS record. If the new address is intended, add it to the agents' allow setting.";
 
 /// A step that follows from where the server works.
 #[derive(Clone, Copy)]
@@ -137,6 +140,9 @@ impl Problem<'_> {
         if assessment.cause == Cause::AgentsBlocked {
             return vec![Specific(BLOCKED.to_owned())];
         }
+        if assessment.cause == Cause::Lockout(Lockout::BlockedAddress) {
+            return vec![Specific(MOVED_NAME.to_owned())];
+        }
         if assessment.cause == Cause::Addresses {
             return vec![
                 Specific(address_step(incident).to_owned()),
@@ -159,6 +165,7 @@ impl Problem<'_> {
             steps.push(Routine(format!(
                 "Suspect the {name} first, and undo it if in doubt."
             )));
+            steps.push(Brief("Suspect the deploy first."));
         }
         if self.facts.edit.is_some() {
             steps.push(Routine("Check the edit of the monitor.".to_owned()));
