@@ -119,6 +119,7 @@ pub(super) const OPENED_TEXT: &str = "CRITICAL: docs is down: HTTP 5xx from the 
 
 From: ap, eu and us, since 14:02:11 UTC
 Deploy: 1.5.0 by ci, 41 s earlier
+Next step: Suspect the deploy first.
 Owner: Docs team
 Incident: 42
 Runbook: https://wiki.example.com/docs
