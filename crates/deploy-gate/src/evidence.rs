@@ -77,7 +77,7 @@ impl Gate {
         };
         if self.rollback.failed(self.is_weak) >= 1.0 {
             let share = text::share(self.failed(), "failed", acceptable);
-            return Some(format!("{share}.{}", remain("Failures")));
+            return Some(self.with_failure(format!("{share}.{}", remain("Failures"))));
         }
         if self.rollback.slow(self.is_weak) >= 1.0 {
             let share = text::share(self.slow(), "were slow", Shares::SLOW.acceptable);
@@ -87,20 +87,33 @@ impl Gate {
             let agents = self.agents.iter().filter(|p| p.agent.region == region);
             let count = agents.map(|p| p.seen.failed).sum();
             let share = text::share(count, &format!("failed in {region}"), acceptable);
-            return Some(format!(
+            return Some(self.with_failure(format!(
                 "{share}. The server returned errors to more than one provider there."
-            ));
+            )));
         }
         let violated = |name: &str, detail: &str| format!("The rule `{name}` failed: {detail}.");
         let mut thresholds = self.thresholds.iter();
         if let Some(threshold) = thresholds.find(|t| t.state() == ConditionState::Failing) {
-            return Some(violated(&threshold.name(), &threshold.detail()));
+            let reason = violated(&threshold.name(), &threshold.detail());
+            return Some(if threshold.counts_errors() {
+                self.with_failure(reason)
+            } else {
+                reason
+            });
         }
         let condition = self
             .conditions
             .iter()
             .find(|condition| condition.is_firing())?;
         Some(violated(&condition.name, &condition.detail))
+    }
+
+    /// Adds the latest failure to the reason for a rollback.
+    pub(crate) fn with_failure(&self, reason: String) -> String {
+        match &self.latest_failure {
+            Some(failure) => format!("{reason} {failure}"),
+            None => reason,
+        }
     }
 
     pub(crate) fn promotion_reason(&self) -> String {

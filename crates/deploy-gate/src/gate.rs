@@ -44,6 +44,9 @@ pub struct Gate {
     /// their successes remain in the statistics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) upgrade_advice: Option<String>,
+    /// The latest failure since the warm-up, as a sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) latest_failure: Option<String>,
     pub(crate) rollback: RollbackTests,
     pub(crate) thresholds: Vec<Threshold>,
     pub(crate) conditions: Vec<External>,
@@ -77,6 +80,7 @@ impl Gate {
             usual_refusals: 0.0,
             missing_widgets: None,
             upgrade_advice: None,
+            latest_failure: None,
             rollback: RollbackTests::default(),
             thresholds: spec
                 .thresholds
@@ -163,8 +167,8 @@ impl Gate {
     /// end of the warm-up. The probes show whether such an outage continues.
     pub fn handle_outage(&mut self, since: Ms, now: Ms) {
         if since >= self.warmup_until {
-            let reason = "An outage began after the warm-up.";
-            self.decide(Decision::Rollback, reason.to_owned(), now);
+            let reason = self.with_failure("An outage began after the warm-up.".to_owned());
+            self.decide(Decision::Rollback, reason, now);
         }
     }
 

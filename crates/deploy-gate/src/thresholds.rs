@@ -64,6 +64,10 @@ impl Threshold {
         self.buckets.retain(|(bucket, _)| bucket + width > start);
     }
 
+    pub(crate) const fn counts_errors(&self) -> bool {
+        self.spec.p95.is_none()
+    }
+
     pub(crate) fn name(&self) -> String {
         let window = self.spec.window;
         match self.spec.p95 {

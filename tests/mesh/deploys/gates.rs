@@ -197,7 +197,12 @@ async fn outage_pages_during_a_gate_and_rolls_it_back() {
     until(coordinator, &route, |gate| probes(gate) >= 4).await;
     scene.server.script(|script| script.status = Some(500));
     let gate = decided(coordinator, &route, "rollback").await;
-    assert_eq!(gate["why"], "An outage began after the warm-up.");
+    let why = gate["why"].as_str().unwrap();
+    assert!(
+        why.starts_with("An outage began after the warm-up."),
+        "{why}"
+    );
+    assert!(why.contains("The latest error was HTTP 500"), "{why}");
     until_load(coordinator, |rate| rate < 1.0).await;
     let changes = coordinator.transitions("docs").await;
     let pages = changes.iter().filter(|(_, _, pages)| *pages);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_types::failures::IncidentFailure;
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 use assessment::internal::is_serving;
@@ -184,6 +185,9 @@ impl Deploys {
         } else if !is_serving(verdict) {
             seen.downtime = self.downtime(&monitor, progress.watch.deployed_ms).await?;
         }
+        let latest = detail.failures.first();
+        seen.failure =
+            latest.map(|example| (example.last_seen(), failure_sentence(&example.failure)));
         let contract = detail.contract.as_ref();
         seen.breaking_since = contract.and_then(breaking_since);
         Ok(seen)
@@ -200,6 +204,13 @@ impl Deploys {
             deploys: self.deploys.read_all(&markers).await?,
             gates: self.gates.read_all(&gates).await?,
         })
+    }
+}
+
+fn failure_sentence(failure: &IncidentFailure) -> String {
+    match failure.words() {
+        "" => format!("The latest error was {}.", failure.headline()),
+        words => format!("The latest error was {}: \"{words}\".", failure.headline()),
     }
 }
 

@@ -18,6 +18,7 @@ use super::records::{Record as _, Records};
 use super::{Deploys, now_ms};
 use crate::base::table::{Entries, OnCorrupt, Table};
 use crate::history::probes::EvidenceCursor;
+use crate::status::detail::DetailRequest;
 
 /// The [`Progress`] of each running gate, by ID.
 pub(super) const RUNNING_GATES: Table<Progress> = Table::named("running-gates", OnCorrupt::Skip);
@@ -172,7 +173,13 @@ impl Deploys {
         let now_ms = now_ms();
         self.read_probes(progress, now_ms).await?;
         // The rest is read after the probes, so that it is as new as they are.
-        let Ok(detail) = self.status.detail(&running.monitor, None).await else {
+        let request = DetailRequest {
+            monitor: running.monitor.clone(),
+            twin: None,
+            with_failures: true,
+            is_brief: false,
+        };
+        let Some(Ok(detail)) = self.status.details(&[request]).await.pop() else {
             progress.watch.resume(now_ms);
             return Ok(false);
         };

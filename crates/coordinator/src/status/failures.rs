@@ -82,7 +82,7 @@ impl Example {
         }))
     }
 
-    fn last_seen(&self) -> Ms {
+    pub(crate) fn last_seen(&self) -> Ms {
         self.seen.values().copied().max().unwrap_or_default()
     }
 }

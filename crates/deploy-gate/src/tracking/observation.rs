@@ -62,6 +62,8 @@ pub struct Observation {
     pub downtime: Option<Downtime>,
     /// Since when the tool list has had a breaking change.
     pub breaking_since: Option<Ms>,
+    /// The latest failure of a probe, with its start.
+    pub failure: Option<(Ms, String)>,
     /// Whether the agents check the monitor's widgets.
     pub checks_widgets: bool,
     /// Which agents to upgrade, as a clause, if they are stand-ins that omit some of the monitor's settings.

@@ -325,3 +325,17 @@ fn stand_ins_can_roll_back_but_never_promote() {
         assert_eq!(gate.why.contains("upgrade the agent eu/a/1"), !is_broken);
     }
 }
+
+#[test]
+fn a_rollback_quotes_the_latest_error_unless_it_precedes_the_gate() {
+    const ERROR: &str = "The latest error was HTTP 502.";
+    for (started, is_quoted) in [(0, false), (u64::MAX, true)] {
+        let mut run = Run::lenient(PAIR);
+        run.seen.failure = Some((started, ERROR.to_owned()));
+
+        let gate = run.run(PAIR, 0..40, |_, _| fails(true));
+
+        assert_eq!(gate.decision, Rollback);
+        assert_eq!(gate.why.contains(ERROR), is_quoted, "{}", gate.why);
+    }
+}

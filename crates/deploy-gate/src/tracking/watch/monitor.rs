@@ -97,6 +97,11 @@ impl Watch {
         if seen.upgrade_advice.is_some() && self.core.decision() == Decision::Pending {
             self.core.upgrade_advice.clone_from(&seen.upgrade_advice);
         }
+        if let Some((started, failure)) = &seen.failure
+            && *started >= self.core.warmup_until
+        {
+            self.core.latest_failure = Some(failure.clone());
+        }
 
         let Some(interval) = seen.interval else {
             return;
