@@ -138,17 +138,27 @@ impl Tracker {
         self.handle_timeout_except(started_at, now, |_| false);
     }
 
-    /// Like [`Self::handle_timeout`], without the recoveries of the monitors that are not evaluated.
+    /// Like [`Self::handle_timeout`], without the recoveries of the monitors that may be failing again.
     pub fn handle_timeout_except(
         &mut self,
         started_at: Ms,
         now: Ms,
-        is_unseen: impl Fn(&str) -> bool,
+        may_be_failing: impl Fn(&str) -> bool,
     ) {
         self.graces
             .defer_openings(&mut self.engine, started_at, now);
         if self.poll_timeout().is_some() {
-            self.engine.handle_timeout_except(now, is_unseen);
+            self.engine.handle_timeout_except(now, may_be_failing);
+        }
+    }
+
+    /// Marks the problems that have stopped, although their verdict waits for more successes.
+    fn mark_recovering<E>(&mut self, facts: &impl Facts<E>) {
+        for subject in self.engine.subjects() {
+            if let Topic::Monitor(name, Concern::Verdict) = Topic::of(&subject) {
+                self.engine
+                    .set_recovering(&subject, facts.is_recovering(name), facts.now());
+            }
         }
     }
 

@@ -131,10 +131,19 @@ impl Tracker {
         let before = self.histories.get(name).cloned().unwrap_or_default();
         let mut history = before.clone();
         let it = Assessment::of(transition).with_access(access);
+        // A review reads an old transition, whose recovery is that of an earlier episode.
+        let ended_at = match it.ended_at(transition, access) {
+            Some(ended_at) if at == transition.at => ended_at,
+            Some(_) | None => at,
+        };
         if it.lockout().is_some() && it.impact == Impact::AllUsers {
             history.begin(it.since.max(first_failure(transition)));
         } else {
-            history.end(at);
+            history.end(if shows_success(transition) {
+                ended_at
+            } else {
+                at
+            });
         }
         history.awaits_success = !shows_success(transition)
             && (history.awaits_success || it.lockout().is_some() && access.has_worked);
@@ -148,7 +157,14 @@ impl Tracker {
         } else {
             it.since
         };
-        history.set_challenged(is_challenged, if is_challenged { at } else { until });
+        let answered_since = match it.recovery {
+            Some(recovery) if at == transition.at => recovery.served_since,
+            Some(_) | None => at,
+        };
+        history.set_challenged(
+            is_challenged,
+            if is_challenged { answered_since } else { until },
+        );
         if access.answer == Answer::Usual {
             history.add_return(transition.since);
         } else if access.answer == Answer::Unsteady {

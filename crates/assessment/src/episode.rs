@@ -2,8 +2,11 @@
 
 use model::internal::ERROR_RESULT;
 use model::verdict::Verdict;
-use verdict::internal::{Cause, Explanations, RuleId};
+use verdict::internal::{Cause, Explanations, RuleId, recorded_first_failure};
 use verdict::{Ms, Transition};
+
+use crate::access::{Access, Answer};
+use crate::state::Assessment;
 
 /// Why an episode has ended without a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,5 +109,16 @@ pub fn first_failure(transition: &Transition) -> Ms {
     } else {
         transition.since
     };
-    first.map_or(without_failures, |first| first.min(start))
+    let by_votes = first.map_or(without_failures, |first| first.min(start));
+    recorded_first_failure(transition).map_or(by_votes, |recorded| recorded.min(by_votes))
+}
+
+impl Assessment {
+    /// Returns when the previous episode ended, if that was before its transition.
+    #[must_use]
+    pub fn ended_at(&self, transition: &Transition, access: &Access) -> Option<Ms> {
+        // A rate limit shows only in a later transition that it has ended the outage.
+        let returned_at = (access.answer == Answer::Usual).then_some(transition.since);
+        self.recovery.map(|recovery| recovery.at).or(returned_at)
+    }
 }

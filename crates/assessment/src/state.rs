@@ -7,7 +7,7 @@ use model::internal::login;
 use model::verdict::{Flag, Verdict};
 use model::{Class, Era, Reason};
 use verdict::internal::{
-    AddressSplit, Cause as Label, Explanations, Finding, Harm, RuleId, Symptom, Weakness,
+    AddressSplit, Cause as Label, Explanations, Finding, Harm, Recovery, RuleId, Symptom, Weakness,
     is_path_finding,
 };
 use verdict::transition::Share;
@@ -47,6 +47,8 @@ pub struct Assessment {
     pub place: Place,
     /// The start of the episode: its first failed probe, or the end of the last evidence.
     pub since: Ms,
+    /// When the previous episode's probes stopped failing. `None` if they still fail, or never did.
+    pub recovery: Option<Recovery>,
     /// Why the previous episode has ended, unless it is by a recovery.
     pub closure: Option<Closure>,
     /// Whether some probes get their usual answer. Nothing else can end a worse episode.
@@ -204,7 +206,9 @@ impl Assessment {
         }
         it.share = explanations.share;
         it.weakness = Weakness::of(transition);
-        (it.since, it.closure) = (episode::start(transition), Closure::of(transition));
+        it.since = episode::start(transition);
+        it.recovery = Recovery::of(transition);
+        it.closure = Closure::of(transition);
         it
     }
 
@@ -282,6 +286,7 @@ impl Assessment {
             },
             place: Place::at_edges_of(scope),
             since: 0,
+            recovery: None,
             closure: None,
             is_answered: is_serving(verdict) && (is_reached || !is_refused),
             is_urgent: false,

@@ -5,7 +5,7 @@ use model::verdict::{Flag, Verdict};
 
 use crate::labels::{Cause, RuleId, Scope};
 use crate::stand_ins::Steps;
-use crate::transition::explanation_list::remove_share;
+use crate::transition::explanation_list::remove_private;
 use crate::{Evidence, Ms, Transition};
 
 /// The current verdict of a monitor, with its details.
@@ -67,7 +67,7 @@ impl CurrentVerdict {
         } else {
             change.evidence.clone()
         };
-        remove_share(&mut evidence);
+        remove_private(&mut evidence);
 
         Self {
             verdict: change.verdict,

@@ -79,6 +79,7 @@ pub(crate) mod findings;
 pub(crate) mod input;
 pub(crate) mod overdue;
 pub(crate) mod probe_result;
+pub(crate) mod recovery;
 mod self_tests;
 
 pub use crate::current::CurrentVerdict;

@@ -67,6 +67,7 @@ pub mod internal {
     pub use crate::evaluator::probe_result::{
         ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
     };
+    pub use crate::evaluator::recovery::{is_recovering, may_have_relapsed};
     pub use crate::excuse::{
         Canaries, Durations, Examination, Excuse, HostFacts, PreviousRoute, removes_vote,
     };
@@ -84,8 +85,11 @@ pub mod internal {
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;
     pub use crate::transition::address_split::AddressSplit;
+    pub use crate::transition::episode_times::{EpisodeAges, Recovery, recorded_first_failure};
     pub use crate::transition::explanation::{Weakness, sentence_without_error};
-    pub use crate::transition::explanation_list::{Explanations, remove_share};
+    pub use crate::transition::explanation_list::{
+        Explanations, add_ages, remove_private, take_ages,
+    };
     pub use crate::transition::lateness::is_past_outage;
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place, transition_place};
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Ms, Witness};
 
 pub(crate) mod address_split;
+pub(crate) mod episode_times;
 pub(crate) mod explanation;
 pub(crate) mod explanation_list;
 pub(crate) mod lateness;

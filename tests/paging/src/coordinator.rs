@@ -28,7 +28,7 @@ use crate::agents::INCONCLUSIVE;
 use crate::destinations::{Monitors, named_monitors};
 use crate::oracle::Silence;
 use crate::truth::Truth;
-use crate::{Ms, START};
+use crate::{Ms, SECOND, START};
 use facts::{Moment, monitor_info, run};
 pub(crate) use gates::GateAnswer;
 use gates::Gates;
@@ -75,6 +75,8 @@ pub(crate) struct Coordinator {
     /// Whether the engine or the outbox may have something to store or to send.
     has_work: bool,
     outbox_due: Ms,
+    /// When the recoveries that had to wait are tried again.
+    tracker_retry_at: Ms,
     /// The trace, if one is wanted.
     pub(crate) log: Option<Vec<String>>,
     /// A hash of every request and stored incident row, if one is wanted.
@@ -97,6 +99,7 @@ impl Coordinator {
             started_at: now,
             has_work: true,
             outbox_due: now,
+            tracker_retry_at: 0,
             log,
             digest: None,
         };
@@ -228,6 +231,7 @@ impl Coordinator {
 
     pub(crate) fn poll_timeout(&self, truth: &Truth) -> Ms {
         let engine = self.tracker.poll_timeout().unwrap_or(Ms::MAX);
+        let engine = engine.max(self.tracker_retry_at);
         let due = self
             .verdicts
             .poll_timeout()
@@ -239,7 +243,12 @@ impl Coordinator {
     pub(crate) fn handle_timeout(&mut self, now: Ms) {
         self.verdicts.handle_timeout(now);
         if self.tracker.poll_timeout().is_some_and(|at| at <= now) {
-            self.tracker.handle_timeout(self.started_at, now);
+            let may_be_failing = |name: &str| self.verdicts.may_have_relapsed(name);
+            self.tracker
+                .handle_timeout_except(self.started_at, now, may_be_failing);
+            if self.tracker.poll_timeout().is_some_and(|at| at <= now) {
+                self.tracker_retry_at = now + SECOND;
+            }
             self.has_work = true;
         }
         self.has_work |= self.outbox_due <= now;

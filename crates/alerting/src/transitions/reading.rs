@@ -95,8 +95,7 @@ impl Tracker {
         Ok(Some(Reading {
             verdict: Update {
                 facts: Some(member),
-                // A rate limit shows only later that it has ended the outage.
-                ended_at: (access.answer == Answer::Usual).then_some(transition.since),
+                ended_at: assessment.ended_at(transition, &access),
                 ..availability.into()
             },
             anomaly: mesh.into(),

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::extract::State;
 use serde_json::{Value, json};
 use store::Store as _;
-use verdict::internal::remove_share;
+use verdict::internal::remove_private;
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
@@ -69,7 +69,7 @@ fn transition(seq: u64, change: verdict::Transition, trace: Option<TraceComparis
 }
 
 fn evidence(mut evidence: verdict::Evidence) -> Evidence {
-    remove_share(&mut evidence);
+    remove_private(&mut evidence);
 
     let failing = evidence.failing.into_iter().map(|vote| FailingVote {
         agent: vote.agent,

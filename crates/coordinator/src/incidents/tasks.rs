@@ -126,8 +126,12 @@ impl Incidents {
         }
         let started_at = self.sources.status.clock().wall_at(started_at);
         let status = &self.sources.status;
-        let is_unseen = |name: &str| name.parse().is_ok_and(|id| !status.is_current(&id));
-        tracker.handle_timeout_except(started_at, self.now(), is_unseen);
+        let may_be_failing = |name: &str| {
+            let row = status.summaries().get(name);
+            name.parse().is_ok_and(|id| !status.is_current(&id))
+                || row.is_some_and(|row| row.summary.may_have_relapsed)
+        };
+        tracker.handle_timeout_except(started_at, self.now(), may_be_failing);
         // After a conflict, the next tick repeats the work.
         let _ = edit.commit(transaction).await?;
         if tick % RETENTION_TICKS == 60 {

@@ -47,6 +47,12 @@ pub(crate) struct Summary {
     /// See [`verdict::internal::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_lost_route: bool,
+    /// See [`verdict::internal::may_have_relapsed`]. Replicas up to release 0.8.0 do not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) may_have_relapsed: bool,
+    /// See [`verdict::internal::is_recovering`]. Replicas up to release 0.8.0 do not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_recovering: bool,
     /// Number of independent agents among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -88,6 +94,8 @@ impl Summary {
             overdue: None,
             unserved_since: None,
             has_lost_route: false,
+            may_have_relapsed: false,
+            is_recovering: false,
             independent: 0,
             quorum: 0,
             is_drifting: false,

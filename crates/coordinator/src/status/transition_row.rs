@@ -4,6 +4,7 @@ use model::MonitorId;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Store as _, StoreError};
+use verdict::internal::{EpisodeAges, add_ages, take_ages};
 use verdict::{Evidence, Transition};
 
 use crate::base::clock::unix_ms;
@@ -22,6 +23,9 @@ pub(crate) struct Row {
     /// Releases up to 0.7.0 do not write it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<String>,
+    /// The times of the episode. After decoding, `change` has them. Releases up to 0.8.0 do not write them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    episode: Option<EpisodeAges>,
 }
 
 impl Row {
@@ -31,15 +35,20 @@ impl Row {
         let row = serde_json::from_slice(bytes).inspect_err(|error| {
             tracing::warn!(%monitor, seq, %error, "skipping a stored transition that cannot be decoded");
         });
-        row.ok()
+
+        let mut row: Self = row.ok()?;
+        add_ages(&mut row.change.evidence, row.episode.take());
+        Some(row)
     }
 }
 
 /// Encodes a transition for the store.
 pub(crate) fn encode(transition: &Transition, place: Option<&str>) -> Result<Vec<u8>, StoreError> {
+    let mut change = transition.clone();
     let row = Row {
         version: 1,
-        change: transition.clone(),
+        episode: take_ages(&mut change.evidence),
+        change,
         place: place.map(str::to_owned),
     };
     serde_json::to_vec(&row).map_err(StoreError::permanent)

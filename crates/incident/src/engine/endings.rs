@@ -83,9 +83,10 @@ impl Engine {
     /// Dates a recovery back to when the problem ended. It still settles from when it was seen.
     pub(super) fn backdate_end(&mut self, subject: &Subject, ended_at: Ms) {
         self.update_member(subject, |member| {
-            member.until = member
-                .until
-                .map(|seen_at| ended_at.max(member.since).min(seen_at));
+            // An earlier end is that of another episode.
+            if ended_at >= member.since {
+                member.until = member.until.map(|seen_at| ended_at.min(seen_at));
+            }
         });
     }
 

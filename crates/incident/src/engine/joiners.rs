@@ -1,4 +1,4 @@
-//! Alerts for the members that joined an incident after its alert, if nobody else would learn of them.
+//! Pages for a monitor that an update added to an incident, because a pager does not notify for updates.
 //!
 //! Such a *joiner* reaches channels only as an update. The update comes up to a minute later, and
 //! notifies nobody at a pager. Storms alert for every joiner by themselves.
@@ -107,6 +107,11 @@ impl Engine {
             let alert = member.joiner.map(|joiner| joiner.alert);
             member.failing_severity() >= Some(header.severity) && alert == Some(header.raised_at)
         });
+        let relapsed = record
+            .members
+            .iter()
+            .filter(|(_, member)| member.relapse.is_some() && member.joiner.is_some());
+        let relapsed = Vec::from_iter(relapsed.map(|(name, _)| Subject::new(header.kind, name)));
         let Some((name, first)) = joiners.min_by_key(|(_, member)| member.since) else {
             return;
         };
@@ -121,6 +126,10 @@ impl Engine {
             let mut entry = Entry::new(TimelineEvent::Transition, text, now);
             entry.monitor = first.monitor.as_ref().map(|_| name.clone());
             self.log(id, entry);
+        }
+        // This alert announces their failures, so the end of the wait for a flap must not do so again.
+        for subject in relapsed {
+            self.update_member(&subject, |member| member.relapse = None);
         }
         self.edit(id, now, |header| {
             header.restart_at(since);

@@ -1,5 +1,7 @@
 //! The changes that happen when time passes.
 
+use std::collections::BTreeSet;
+
 use api_types::incidents::{MemberState, TimelineEvent};
 
 use super::Engine;
@@ -53,19 +55,23 @@ impl Engine {
         self.handle_timeout_except(now, |_| false);
     }
 
-    /// Like [`Self::handle_timeout`], but no recovery takes effect for a monitor that `is_unseen`
-    /// selects, because it may be failing again. Its timer stays due.
-    pub fn handle_timeout_except(&mut self, now: Ms, is_unseen: impl Fn(&str) -> bool) {
-        let mut postponed = Vec::new();
+    /// Like [`Self::handle_timeout`], but no recovery takes effect for a monitor that `may_be_failing`
+    /// selects. Its timer stays due, and so does that of a lesser problem which waits for the recovery.
+    pub fn handle_timeout_except(&mut self, now: Ms, may_be_failing: impl Fn(&str) -> bool) {
+        let (mut postponed, mut held) = (Vec::new(), BTreeSet::new());
         while self.poll_timeout().is_some_and(|due| due <= now)
             && let Some((due, timer)) = self.timers.pop_first()
         {
             match timer {
+                Timer::Open(subject) if held.contains(&subject) => {
+                    postponed.push((due, Timer::Open(subject)));
+                }
                 Timer::Open(subject) => self.open_pending(&subject, due, now),
                 Timer::Member(subject)
                     if self.recovers_at(&subject, due)
-                        && subject.monitor().is_some_and(&is_unseen) =>
+                        && subject.monitor().is_some_and(&may_be_failing) =>
                 {
+                    held.insert(subject.clone());
                     postponed.push((due, Timer::Member(subject)));
                 }
                 Timer::Member(subject) => self.settle(&subject, due, now),

@@ -229,10 +229,20 @@ impl<'a> View<'a> {
             None
         } else if self.members.iter().any(is_held) {
             let continues = self.incident.members.iter().any(is_ongoing);
-            continues.then_some(over_at + MAX_HOLD)
+            continues.then_some(self.last_transition().max(over_at) + MAX_HOLD)
         } else {
             Some(over_at)
         }
+    }
+
+    /// Returns when the incident last saw a change of these members. Their recovery can be dated earlier.
+    fn last_transition(&self) -> Ms {
+        let is_own = |name: &String| self.members.iter().any(|member| member.monitor == *name);
+        let mut entries = self.incident.timeline.iter();
+        let latest = entries.rfind(|entry| {
+            entry.event == TimelineEvent::Transition && entry.monitor.as_ref().is_some_and(is_own)
+        });
+        latest.map_or(0, |entry| unix_ms(entry.at))
     }
 
     /// Returns a hash of the facts whose change is worth an update. The number of witnesses is not

@@ -47,9 +47,15 @@ pub(super) fn covers(periods: &[Range<Ms>], fault: &Range<Ms>) -> bool {
 /// Replaces the faults that the periods cover. The present state always stays.
 pub(super) fn retract(entries: &mut [Entry], periods: &[Range<Ms>]) {
     for next in 1..entries.len() {
-        let (end, entry) = (entries[next].at, &mut entries[next - 1]);
+        let end = match entries[next] {
+            next if next.service.is_serving() => next.from,
+            next => next.at,
+        };
+        let entry = &mut entries[next - 1];
+        // The verdict can follow the end of a short fault.
+        let start = entry.at.min(end.saturating_sub(1));
         if (entry.service.is_failing() || entry.service == Service::Degraded)
-            && covers(periods, &(entry.at..end))
+            && covers(periods, &(start..end))
         {
             entry.service = Service::Unseen;
         }

@@ -34,12 +34,17 @@ pub(super) fn overlay(entries: Vec<Entry>, access: &AccessHistory) -> Vec<Entry>
         } else {
             declared
         };
+        // A lockout begins with its own first probe, and not with the missing data before it.
+        let locked_out_since = access.locked_out_since(at);
+        let from = locked_out_since.map_or(from, |since| since.max(from));
+        result.pop_if(|last| {
+            last.service == Service::Unseen && service != Service::Unseen && from <= last.from
+        });
+
         let last = result.last();
         if last.is_none_or(|it| it.service != service) {
-            let from = last.map_or(from, |it| it.at.max(from));
-            let began = access
-                .locked_out_since(at)
-                .or(change.and_then(|it| it.began));
+            let from = last.map_or(from, |it| it.from.max(from));
+            let began = locked_out_since.or(change.and_then(|it| it.began));
             result.push(Entry {
                 at,
                 from,

@@ -1,5 +1,6 @@
 //! What the users of one monitor's target experienced, over time.
 
+mod recovery;
 mod steps;
 
 use std::ops::Range;
@@ -76,7 +77,7 @@ pub struct Log {
     latest: Option<(Verdict, Ms)>,
     /// The periods in which no replica evaluated the monitor.
     pub(super) gaps: Gaps,
-    /// The outages whose probes arrived only after the recovery, each with when it was declared.
+    /// The periods in which probes prove an outage whatever the verdict was, each with when that became known.
     late: Vec<(Ms, Range<Ms>)>,
     #[serde(default)]
     access: AccessHistory,
@@ -119,22 +120,25 @@ impl Log {
         }
 
         let it = Assessment::of(transition);
+        let service = it.response().service;
         if it.closure == Some(Closure::Edited) {
             // The former probe is no longer made, which closes its outage.
             self.push(transition.at, transition.at, Service::Unmonitored);
+        } else if let Some(recovery) = it.recovery {
+            self.end_failure(transition.at, recovery, service);
         }
-        self.push(
-            transition.at,
-            it.since.min(transition.at),
-            it.response().service,
-        );
+        self.push(transition.at, it.since.min(transition.at), service);
         self.latest = Some((transition.verdict, transition.since));
         if is_past_outage(transition) {
             let from = it.since.min(transition.since);
-            self.late.push((transition.at, from..transition.since));
-            self.late
-                .drain(..self.late.len().saturating_sub(MAX_ENTRIES));
+            self.prove_outage(transition.at, from..transition.since);
         }
+    }
+
+    fn prove_outage(&mut self, at: Ms, period: Range<Ms>) {
+        self.late.push((at, period));
+        self.late
+            .drain(..self.late.len().saturating_sub(MAX_ENTRIES));
     }
 
     /// Records that the latest outage affected only some places.
@@ -142,6 +146,7 @@ impl Log {
         let mut entries = self.entries.iter_mut();
         if let Some(outage) = entries.rfind(|entry| entry.service == Service::Down) {
             outage.service = Service::Partial;
+            self.late.retain(|(_, period)| period.end <= outage.from);
         }
         self.entries.dedup_by_key(|entry| entry.service);
     }
@@ -216,12 +221,12 @@ impl Log {
         let last = self.entries.last();
         // A clock that was set back must not reorder the entries.
         let earliest = last.map_or(0, |last| last.at).max(self.run_start);
-        // Time is taken back from success, and a failure also takes it from missing data.
-        let was_serving = last.is_some_and(|last| last.service.is_serving());
-        let was_unseen = last.is_some_and(|last| last.service == Service::Unseen);
-        let is_backdated =
-            was_serving && !service.is_serving() || was_unseen && service.is_failing();
-        let from = if is_backdated { evidence_ended } else { at }.max(earliest);
+        let from = match last {
+            Some(last) if takes_time_from(service, last.service) => {
+                evidence_ended.max(last.from).max(self.run_start)
+            }
+            Some(_) | None => at.max(earliest),
+        };
         let entry = Entry {
             began: Some(evidence_ended.max(self.run_start))
                 .filter(|it| *it < from && service.is_failing()),
@@ -231,10 +236,26 @@ impl Log {
     }
 
     fn push(&mut self, at: Ms, evidence_ended: Ms, service: Service) {
-        self.entries.extend(self.next(at, evidence_ended, service));
-        if self.entries.len() > MAX_ENTRIES {
-            self.entries.remove(0);
+        // Late failures can fill all the time that had no data.
+        if let [.., before, unseen] = self.entries[..]
+            && unseen.service == Service::Unseen
+            && evidence_ended.max(self.run_start) <= unseen.from
+            && service.is_failing()
+            && (before.service == service || takes_time_from(service, before.service))
+        {
+            self.entries.pop();
         }
+
+        self.entries.extend(self.next(at, evidence_ended, service));
+        self.entries
+            .drain(..self.entries.len().saturating_sub(MAX_ENTRIES));
         self.unstored = None;
     }
+}
+
+/// Returns whether a state begins with its first evidence, which can lie in the time of the previous one.
+fn takes_time_from(service: Service, previous: Service) -> bool {
+    previous.is_serving() && !service.is_serving()
+        || previous == Service::Unseen && service.is_failing()
+        || (previous, service) == (Service::Partial, Service::Down)
 }

@@ -203,6 +203,7 @@ impl Evaluator {
                 vote.release_history(now);
             }
             self.confirmations.release_history(ballots, now);
+            self.memory.streaks.release(now);
             if self.is_healthy(tally, now) {
                 self.timer.healthy_until = self.results.ballots.first_expiry(ttl);
                 // Only a result can change anything before the first vote expires.

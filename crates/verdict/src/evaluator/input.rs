@@ -89,6 +89,8 @@ impl Evaluator {
     /// Passes a result, however old, to the rules that correct the past.
     fn track_backlog(&mut self, (index, seen, mesh, now): Arrival, host: HostFacts) {
         let view = view!(self, mesh, now);
+        self.memory.streaks.track(&view, index, seen, host);
+
         let next = &mut self.timer.next_evaluation;
         if self.late.track(&view, index, seen, host, next) {
             self.results.ballots.votes_mut(index).fill(Vote::default());

@@ -31,6 +31,7 @@ impl Evaluator {
     ) {
         if let Some(index) = self.witnesses.panel.find(agent) {
             self.late.handle_self_test(agent, of_seq, test);
+            self.memory.streaks.handle_self_test(agent, of_seq, test);
             self.apply_self_test(index, of_seq, test, mesh, now);
             self.decide(mesh, now);
         }

@@ -20,6 +20,7 @@ mod backoff;
 mod causes;
 mod confirm;
 mod deploys;
+mod episode_times;
 mod few_witnesses;
 mod findings;
 mod flap;

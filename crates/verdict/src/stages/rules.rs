@@ -25,6 +25,7 @@ mod rate_limit;
 pub(crate) mod recovery;
 pub(crate) mod share;
 pub(crate) mod singled_out;
+pub(crate) mod streaks;
 mod unknown;
 pub(crate) mod weak;
 
@@ -99,6 +100,7 @@ pub(crate) struct Memory {
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,
     pub(crate) episode: episode::Episode,
+    pub(crate) streaks: streaks::Streaks,
     pub(crate) disproof: disproof::Disproof,
     pub(crate) alternative_rule: Option<Box<alternative::AlternativeRule>>,
     /// When a quorum was last rate-limited.
@@ -130,6 +132,7 @@ impl Memory {
         }
         self.repair = self.repair.after(change);
         self.episode.handle_transition(change);
+        self.streaks.handle_transition(change);
         self.disproof.handle_transition(change);
         self.lasting_limit.handle_transition(change);
     }
@@ -141,6 +144,7 @@ impl Memory {
         self.flaps.apply_transitions(past);
         self.block.restore(past);
         self.episode.restore(past);
+        self.streaks.restore(past);
         self.disproof.restore(past);
         self.lasting_limit.restore(past);
     }

@@ -4,6 +4,8 @@ pub(crate) mod grounds;
 pub(crate) mod late;
 mod paging;
 
+use std::collections::BTreeSet;
+
 use model::verdict::Verdict;
 
 use super::rules::{Memory, Proposal, address};
@@ -11,6 +13,7 @@ use super::view::{Tally, View};
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, Scope};
 use crate::transition::Said;
+use crate::transition::episode_times::EpisodeAges;
 use crate::transition::explanation_list::Explanations;
 use crate::types::Queue;
 use crate::witness::fault_place::Sides;
@@ -21,8 +24,8 @@ use paging::Paging;
 /// How long a regional or partial fault must affect fewer agents before its scope is updated.
 const SHRINK_DELAY: Ms = 30_000;
 
-/// Errors that alternate must not fill the history. After a burst of transitions that change only
-/// the error, one is allowed in each period. The status has the latest error meanwhile.
+/// Errors or regions that alternate must not fill the history. After a burst of transitions that change
+/// only those, one is allowed in each period. The status has the latest ones meanwhile.
 const BURST: Ms = 5;
 const PERIOD: Ms = 300_000;
 
@@ -30,7 +33,9 @@ const PERIOD: Ms = 300_000;
 pub(crate) struct Transitions {
     /// Since when a regional or partial fault has affected fewer agents than its reported scope.
     pub(crate) shrinking_since: Option<Ms>,
-    /// Until when the allowance for transitions that change only the error is used up.
+    /// Since when a regional or partial fault has left a region that its transition lists.
+    receding_since: Option<Ms>,
+    /// Until when the allowance for transitions that change only the error or the regions is used up.
     restated_until: Ms,
     pub(crate) paging: Paging,
     pub(crate) queue: Queue<Transition>,
@@ -65,7 +70,7 @@ impl Transitions {
             && !has_reached_further(view, proposal, tally)
             && !memory.disproof.is_due(proposal.verdict)
             && !memory.lasting_limit.is_due(view, proposal.verdict)
-            && !self.has_new_error(view, proposal, tally);
+            && !self.is_restated(view, proposal, tally);
         let is_outage = proposal.verdict == Verdict::Outage;
         let may_page = is_outage && self.paging.may_page(view, proposal, memory);
         let is_page_due = self.paging.is_page_deferred && may_page;
@@ -74,6 +79,7 @@ impl Transitions {
         }
         let (previous, flags) = (view.current.verdict, flags(view, proposal, tally));
         let page = self.paging.update(view, proposal, may_page);
+        self.receding_since = None;
         let since = if proposal.verdict == previous {
             view.current.since
         } else {
@@ -95,7 +101,11 @@ impl Transitions {
         let share = explain(view, &mut change);
         memory.episode.extend_span(&mut change.evidence);
 
+        let first_failure = (memory.streaks.first_error(view, &change))
+            .or_else(|| share.and_then(|_| first_scattered_failure(view, proposal)));
+        let recovery = memory.streaks.recovery(view, &change);
         let explanations = Explanations {
+            ages: EpisodeAges::new(first_failure, recovery, now),
             is_lasting_limit: memory.lasting_limit.has_lasted(view, change.verdict),
             reached_by: memory.disproof.reached_by(change.verdict),
             follows_edit: memory.episode.follows_edit(&change),
@@ -129,46 +139,82 @@ impl Transitions {
         })
     }
 
-    /// Returns whether an unchanged verdict needs a transition, because its error has stopped.
-    fn has_new_error(&mut self, view: &View, proposal: &Proposal, tally: &Tally) -> bool {
-        if !matches!(
-            proposal.verdict,
-            Verdict::Outage | Verdict::Regional | Verdict::Partial
-        ) || self.restated_until > view.now + (BURST - 1) * PERIOD
-            || proposal.reason.is_some_and(Cause::is_refusal)
-        {
-            return false;
-        }
-        let failing = &view.current.evidence.failing;
-        // An outage also lists the singled-out agents, whose errors are their own.
-        let is_cause = |said: &&Said| {
-            proposal.verdict != Verdict::Outage
-                || view.named(std::iter::once(&said.agent)) & view.witnesses.blocked == 0
-        };
-        let announced = || {
-            failing
-                .iter()
-                .filter(is_cause)
-                .filter_map(|said| said.reason)
-        };
-        let count = |reason| announced().filter(|it| *it == reason).count();
-        let old = announced().min_by_key(|it| (std::cmp::Reverse(count(*it)), *it));
-        let errors = |set| {
-            view.panel.members(set).filter_map(|(index, _)| {
-                let error = |level: usize| view.ballots.votes(index)[level].observation.error();
-                // As in the evidence, a failure to reach the server stands for that of a tool.
-                Some(error(0).or(error(proposal.level))?.1)
-            })
-        };
-        // The last agents to recover may have had another error all along.
-        let is_news =
-            |new| tally.levels[proposal.level].ok == 0 || !announced().any(|it| it == new);
-        let is_new = old.is_some_and(|old| errors(tally.eligible).all(|it| it != old))
-            && errors(proposal.failing).any(is_news);
-        if is_new {
+    /// Returns whether an unchanged verdict needs a transition for its error or its regions, and may have one.
+    fn is_restated(&mut self, view: &View, proposal: &Proposal, tally: &Tally) -> bool {
+        let has_changed =
+            self.has_other_regions(view, proposal) || has_new_error(view, proposal, tally);
+        let is_restated = has_changed && self.restated_until <= view.now + (BURST - 1) * PERIOD;
+        if is_restated {
             self.restated_until = self.restated_until.max(view.now) + PERIOD;
         }
-        is_new
+        is_restated
+    }
+
+    /// Returns whether a regional or partial fault has reached another region, or has lastingly left one.
+    fn has_other_regions(&mut self, view: &View, proposal: &Proposal) -> bool {
+        let listed = view.current.evidence.failing.iter();
+        let listed = BTreeSet::from_iter(listed.map(|said| &said.region));
+        let failing = view.panel.members(proposal.failing);
+        let failing = BTreeSet::from_iter(failing.map(|(_, witness)| &witness.region));
+        // Scattered failures reach other agents with every probe.
+        let is_local = is_partial(proposal.verdict)
+            && proposal.rule != RuleId::Intermittent
+            && !failing.is_empty();
+
+        let is_receding = is_local && !listed.is_subset(&failing);
+        self.receding_since = is_receding.then(|| self.receding_since.unwrap_or(view.now));
+        let has_receded = self
+            .receding_since
+            .is_some_and(|since| view.now >= since + SHRINK_DELAY && !view.awaits_results());
+        has_receded || is_local && !failing.is_subset(&listed)
+    }
+}
+
+/// Returns whether the error that the current verdict has announced has stopped.
+fn has_new_error(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
+    if !matches!(
+        proposal.verdict,
+        Verdict::Outage | Verdict::Regional | Verdict::Partial
+    ) || proposal.reason.is_some_and(Cause::is_refusal)
+    {
+        return false;
+    }
+    let failing = &view.current.evidence.failing;
+    // An outage also lists the singled-out agents, whose errors are their own.
+    let is_cause = |said: &&Said| {
+        proposal.verdict != Verdict::Outage
+            || view.named(std::iter::once(&said.agent)) & view.witnesses.blocked == 0
+    };
+    let announced = || {
+        failing
+            .iter()
+            .filter(is_cause)
+            .filter_map(|said| said.reason)
+    };
+    let count = |reason| announced().filter(|it| *it == reason).count();
+    let old = announced().min_by_key(|it| (std::cmp::Reverse(count(*it)), *it));
+    let errors = |set| {
+        view.panel.members(set).filter_map(|(index, _)| {
+            let error = |level: usize| view.ballots.votes(index)[level].observation.error();
+            // As in the evidence, a failure to reach the server stands for that of a tool.
+            Some(error(0).or(error(proposal.level))?.1)
+        })
+    };
+    // The last agents to recover may have had another error all along.
+    let is_news = |new| tally.levels[proposal.level].ok == 0 || !announced().any(|it| it == new);
+    old.is_some_and(|old| errors(tally.eligible).all(|it| it != old))
+        && errors(proposal.failing).any(is_news)
+}
+
+/// Returns the first of the scattered failures that have led to a new fault. The votes have only the latest.
+fn first_scattered_failure(view: &View, proposal: &Proposal) -> Option<Ms> {
+    let log = view.samples.level(proposal.level);
+    if !view.current.is_faultless() {
+        None
+    } else if proposal.verdict == Verdict::Outage {
+        log.affected.mostly_fails_since()
+    } else {
+        log.overall.scattered_since()
     }
 }
 

@@ -3,7 +3,7 @@
 mod tally;
 
 use model::internal::login;
-use model::verdict::Verdict;
+use model::verdict::{Fault, Verdict};
 use model::{Reason, Step};
 
 use super::evidence::{Addresses, Ballots, DnsAnswers, Edges, Path, Samples, ServerVersions, Vote};
@@ -90,6 +90,11 @@ impl View<'_> {
 
     pub(crate) fn faulty(&self) -> Set {
         self.witnesses.faulty(self.ballots, self.mesh)
+    }
+
+    pub(crate) fn quarantined(&self) -> Set {
+        let agent = |index: usize| &self.panel.witnesses()[index].agent;
+        self.set_of(|index| self.mesh.fault(agent(index)) == Some(Fault::Quarantined))
     }
 
     pub(crate) fn available(&self) -> Set {

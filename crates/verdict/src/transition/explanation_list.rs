@@ -5,9 +5,11 @@
 use std::net::IpAddr;
 
 use super::address_split::AddressSplit;
+use super::episode_times::EpisodeAges;
 use super::{Evidence, Share};
 
 const EDITED: &str = "monitor:edited";
+const EPISODE: &str = "episode";
 const LASTING_LIMIT: &str = "limit:lasting";
 const REACHED_BY: &str = "reached_by";
 const SHARE: &str = "share";
@@ -36,6 +38,8 @@ pub struct Explanations {
     pub share: Option<Share>,
     /// The addresses that fail, and those that work.
     pub addresses: Option<AddressSplit>,
+    /// When the probes began to fail, and when they succeeded again.
+    pub ages: Option<EpisodeAges>,
 }
 
 impl Explanations {
@@ -52,6 +56,7 @@ impl Explanations {
                 _ if entry == LASTING_LIMIT => read.is_lasting_limit = true,
                 Some((REACHED_BY, agent)) => read.reached_by.push(agent.to_owned()),
                 Some((SHARE, code)) => read.share = Share::from_code(code),
+                Some((EPISODE, code)) => read.ages = Some(EpisodeAges::from_code(code)),
                 Some((FAILS_AT, address)) => failing.extend(address.parse::<IpAddr>().ok()),
                 Some((WORKS_AT, address)) => working.extend(address.parse::<IpAddr>().ok()),
                 Some(("edge" | "instance", _)) => read.target_part = text(),
@@ -89,13 +94,33 @@ impl Explanations {
             entries.extend(working.iter().map(|address| entry(WORKS_AT, address)));
         }
         evidence.explanations = entries;
+        add_ages(evidence, self.ages);
     }
 }
 
-/// Removes the recorded share, which is not for users and soon out of date.
-pub fn remove_share(evidence: &mut Evidence) {
-    let is_share = |entry: &str| kind_and_value(entry).is_some_and(|(kind, _)| kind == SHARE);
-    evidence.explanations.retain(|entry| !is_share(entry));
+/// Removes the share and the times, which are not for users and soon out of date.
+pub fn remove_private(evidence: &mut Evidence) {
+    remove(evidence, SHARE);
+    remove(evidence, EPISODE);
+}
+
+/// Removes the times of the episode and returns them. The store keeps them apart, because releases up
+/// to 0.8.0 could take their entry for a place or a sentence.
+pub fn take_ages(evidence: &mut Evidence) -> Option<EpisodeAges> {
+    let ages = Explanations::read(evidence).ages;
+    remove(evidence, EPISODE);
+    ages
+}
+
+/// Reverses [`take_ages`].
+pub fn add_ages(evidence: &mut Evidence, ages: Option<EpisodeAges>) {
+    let added = ages.map(|ages| entry(EPISODE, ages.code()));
+    evidence.explanations.extend(added);
+}
+
+fn remove(evidence: &mut Evidence, removed: &str) {
+    let is_removed = |entry: &str| kind_and_value(entry).is_some_and(|(kind, _)| kind == removed);
+    evidence.explanations.retain(|entry| !is_removed(entry));
 }
 
 fn entry(kind: &str, value: impl std::fmt::Display) -> String {

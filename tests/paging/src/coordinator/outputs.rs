@@ -102,6 +102,10 @@ impl Coordinator {
         self.page.report(monitor, now)
     }
 
+    pub(crate) fn public_durations(&self, now: Ms) -> Vec<u64> {
+        self.page.incident_durations(now)
+    }
+
     pub(crate) fn figures(&self, now: Ms) -> (Vec<Uptime>, Option<SloFigures>) {
         (self.page.uptimes(now), self.slo.figures(now))
     }

@@ -150,6 +150,22 @@ impl StatusPage {
         (timeline.outages(&period), timeline.availability(&period))
     }
 
+    /// Returns the seconds that each ended public incident has lasted.
+    pub(super) fn incident_durations(&self, now: Ms) -> Vec<u64> {
+        let incidents = Vec::from_iter(self.incidents.values().cloned());
+        let page = self.view(now).page("status", Some(&incidents));
+        let duration = |incident: &status_page::Incident| {
+            Some(
+                incident
+                    .resolved?
+                    .duration_since(incident.started)
+                    .as_secs()
+                    .cast_unsigned(),
+            )
+        };
+        page.incidents.iter().filter_map(duration).collect()
+    }
+
     /// Returns the durations from which the page calculates each component's uptime.
     pub(super) fn uptimes(&self, now: Ms) -> Vec<Uptime> {
         let uptime = |component| {

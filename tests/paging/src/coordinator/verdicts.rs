@@ -6,8 +6,8 @@ use alerting::internal::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
 use verdict::internal::{
     AddressReport, ProbeResult, SelfTestResult, Timing, handle_result, handle_self_test,
-    handle_slow_probe, has_lost_route, overdue_evidence, removes_vote, restore_agent,
-    unserved_since,
+    handle_slow_probe, has_lost_route, may_have_relapsed, overdue_evidence, removes_vote,
+    restore_agent, unserved_since,
 };
 use verdict::{Ask, Call, Evaluator, Mesh, Policy, Seen, Transition, Witness};
 
@@ -270,6 +270,12 @@ impl Verdicts {
     pub(super) fn standing(&self, index: usize) -> Option<(Verdict, Ms)> {
         let standing = self.entries[index].evaluator.as_ref()?.standing();
         Some((standing.verdict, standing.since))
+    }
+
+    pub(super) fn may_have_relapsed(&self, name: &str) -> bool {
+        let index = self.names.iter().position(|known| known == name);
+        let evaluator = index.and_then(|index| self.entries[index].evaluator.as_ref());
+        evaluator.is_some_and(may_have_relapsed)
     }
 
     pub(super) fn sight(&self, index: usize, has_live_agent: bool) -> Option<Sight> {

@@ -16,7 +16,7 @@ pub(super) const TOLERANCE: u64 = INTERVAL + 2;
 
 type Breach = String;
 
-fn second(time: Time) -> u64 {
+pub(super) fn second(time: Time) -> u64 {
     (time.0.as_millisecond().cast_unsigned() - START) / SECOND
 }
 
@@ -34,7 +34,7 @@ fn reported(account: &Account) -> Option<Range<u64>> {
 }
 
 /// Returns the seconds that the resolution of the fault states, as in "(ended 12:05 after 4 min 2 s)".
-fn resolved_after(account: &Account) -> Option<u64> {
+pub(super) fn resolved_after(account: &Account) -> Option<u64> {
     let (_, headline) = account.alerts.iter().find_map(|(opening, end)| {
         let is_page = opening.content.is_critical && opening.content.monitors & 1 == 1;
         end.as_ref().filter(|(at, _)| is_page && *at >= FAULT_END)

@@ -1,3 +1,5 @@
+mod durations;
+
 use std::collections::BTreeSet;
 
 use super::*;

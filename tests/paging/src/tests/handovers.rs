@@ -73,7 +73,8 @@ fn an_alert_names_a_member_that_fails_again_after_flapping() {
         (60, Set(3, Stopped)),
         (60, Set(1, Stopped)),
     ];
-    assert!(play(setup, &steps).pages(PagerDuty(1)) <= 2);
+    // The first outage, the second monitor's return, and the first one's after it has outlasted that page.
+    assert!(play(setup, &steps).pages(PagerDuty(1)) <= 3);
 }
 
 #[test]
@@ -109,7 +110,7 @@ fn a_relapse_that_moves_to_another_incident_has_its_own_start() {
         (47, Relabel(1)),
         (1, Set(1, Stopped)),
         (180, SetAll(Healthy)),
-        (60, Set(0, Stopped)),
+        (90, Set(0, Stopped)),
         (180, Relabel(0)),
         (180, Set(1, Stopped)),
     ];

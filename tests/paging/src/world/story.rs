@@ -47,6 +47,12 @@ pub(crate) struct Account {
     pub(crate) availability: Option<Availability>,
     /// Its history on the public page.
     pub(crate) uptime: Option<Uptime>,
+    /// The seconds that each incident on the public page has lasted.
+    #[cfg_attr(
+        not(test),
+        expect(dead_code, reason = "only the stories in tests read it")
+    )]
+    pub(crate) public_durations: Vec<u64>,
     pub(crate) trace: Vec<String>,
 }
 
@@ -120,6 +126,7 @@ pub(crate) fn tell(setup: Setup, acts: &[(u64, Act)], end: u64, is_traced: bool)
         outages,
         availability: Some(availability),
         uptime: world.coordinator.figures(world.now).0.first().copied(),
+        public_durations: world.coordinator.public_durations(world.now),
         trace: world.coordinator.log.unwrap_or_default(),
         ..world.account.unwrap_or_default()
     }

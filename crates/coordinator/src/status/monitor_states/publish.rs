@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
-use verdict::internal::{finding_list, has_lost_route, overdue_evidence, unserved_since};
+use verdict::internal::{
+    finding_list, has_lost_route, is_recovering, may_have_relapsed, overdue_evidence,
+    unserved_since,
+};
 
 use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates, State, widgets};
@@ -28,6 +31,8 @@ impl State {
             overdue: overdue_evidence(evaluator),
             unserved_since: unserved_since(evaluator),
             has_lost_route: has_lost_route(evaluator),
+            may_have_relapsed: may_have_relapsed(evaluator),
+            is_recovering: is_recovering(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

@@ -94,6 +94,13 @@ pub(crate) fn with_present_figures(view: &View, mut finding: Finding) -> Finding
         ));
     }
     sentences.extend(compare(view, &finding));
+    if finding.eased_at.is_some() {
+        sentences.truncate(1);
+        sentences.insert(
+            0,
+            format!("Recovering: probes from {from} are normal again"),
+        );
+    }
     finding.summary = sentences.join(". ");
     finding
 }

@@ -15,6 +15,8 @@ use crate::transition::Share;
 use crate::witness::Set;
 use crate::{Ms, Policy};
 
+/// Chance explains the absence of this many failures in fewer than 5% of cases.
+const MISSING_FAILURES: u32 = 3;
 /// Unbroken failures that last this long need no test, which covers targets that cannot be probed
 /// often. It is also how long failures must last for an outage if some probes succeed.
 const LONG_RUN: Ms = 30_000;
@@ -200,6 +202,25 @@ pub(crate) fn failing_share(
     };
     let share = share_since(samples, witnesses, level, since?)?;
     (share.failures < share.probes).then_some(share)
+}
+
+/// Returns whether scattered failures have stopped: at their share, the successes since the last one
+/// would have had [`MISSING_FAILURES`]. The verdict waits for many more.
+pub(crate) fn has_stopped_failing(
+    current: &CurrentVerdict,
+    policy: &Policy,
+    samples: &Samples,
+    witnesses: &Witnesses,
+) -> bool {
+    let Some(share) = failing_share(current, policy, samples, witnesses) else {
+        return false;
+    };
+
+    let voters = !witnesses.last_faulty() & !witnesses.blocked;
+    let latest = samples.level(current.evidence.level).of(voters).rev();
+    let (_, successes) = count(latest.take_while(|sample| sample.observation.is_ok()));
+    current.evidence.is_by(RuleId::Intermittent)
+        && successes * share.failures >= MISSING_FAILURES * share.probes.saturating_sub(successes)
 }
 
 /// Counts the failures on a level, and finds their most common error.

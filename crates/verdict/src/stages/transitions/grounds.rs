@@ -9,7 +9,7 @@ use crate::labels::{Cause, RuleId, SINGLED_OUT};
 use crate::rollout::Rollout;
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
-use crate::stages::rules::share::failing_share;
+use crate::stages::rules::share::{failing_share, has_stopped_failing};
 use crate::stages::rules::{Memory, Proposal, degraded, path};
 use crate::stages::view::{Tally, View, tally};
 use crate::stages::witnesses::singled_out::first_error;
@@ -67,7 +67,13 @@ pub(super) fn flags(view: &View, proposal: &Proposal, tally: &Tally) -> Vec<Flag
 /// Computes up-to-date evidence for the current verdict. If no agent fails any more, the failures are
 /// those of the transition, but the missing agents are still the present ones.
 pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Evidence {
-    present_evidence(view, memory).unwrap_or_else(|| {
+    let has_stopped = has_stopped_failing(view.current, view.policy, view.samples, view.witnesses);
+    let present = if has_stopped {
+        None
+    } else {
+        present_evidence(view, memory)
+    };
+    present.unwrap_or_else(|| {
         let mut stored = view.current.evidence.clone();
         let present = evidence(
             view,
@@ -75,6 +81,12 @@ pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Evidence {
             &tally(view),
             memory,
         );
+        if has_stopped {
+            stored.failing.clear();
+            stored.independent_failing = 0;
+            stored.ok = present.ok;
+            stored.independent_ok = present.independent_ok;
+        }
         stored.independent = present.independent;
         stored.independent_eligible = present.independent_eligible;
         stored.abstaining = present.abstaining;

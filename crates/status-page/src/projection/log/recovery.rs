@@ -1,0 +1,58 @@
+//! Ends a failure in a log when its probes succeeded again, and not when the verdict followed.
+
+use verdict::Ms;
+use verdict::internal::Recovery;
+
+use super::{Entry, Log, Service};
+
+impl Log {
+    /// Applies a recovery that a transition to `service` has reported at `at`.
+    pub(super) fn end_failure(&mut self, at: Ms, recovery: Recovery, service: Service) {
+        let end = recovery.at.max(self.run_start);
+        if let [.., failure, unseen] = self.entries[..]
+            && failure.service.is_failing()
+            && unseen.service == Service::Unseen
+            && end <= unseen.from
+        {
+            self.entries.pop();
+        }
+
+        let Some(last) = self.entries.last().copied() else {
+            return;
+        };
+        let end = end.max(last.from);
+        let at = at.max(last.at).max(end);
+        if let Some(start) = self
+            .outage_start()
+            .zip(recovery.failed_since)
+            .map(|(declared, proven)| declared.max(proven))
+            && start < end
+        {
+            self.prove_outage(at, start..end);
+        }
+
+        let is_better = match last.service {
+            Service::Down => service != Service::Down && service != Service::Maintenance,
+            Service::Partial | Service::Degraded | Service::Unseen => service.is_serving(),
+            Service::Up | Service::Maintenance | Service::Unmonitored => false,
+        };
+        if !is_better || service == last.service {
+            return;
+        }
+        self.entries.push(Entry::new(at, end, service));
+        if recovery.served_since > end && service != Service::Unseen {
+            self.entries.push(Entry::new(at, end, Service::Unseen));
+            self.entries
+                .push(Entry::new(at, recovery.served_since, service));
+        }
+    }
+
+    /// Returns the start of the outage that no other state has ended. Missing data does not end it.
+    fn outage_start(&self) -> Option<Ms> {
+        let entries = self.entries.iter().rev();
+        let open =
+            entries.take_while(|entry| matches!(entry.service, Service::Down | Service::Unseen));
+        let outages = open.filter(|entry| entry.service == Service::Down);
+        outages.map(|entry| entry.from).min()
+    }
+}
