@@ -86,6 +86,14 @@ pub trait Facts<E> {
     fn latest_edit(&self, _name: &str, _period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
         None
     }
+    /// Like [`Self::latest_edit`], among the edits that changed what the monitor's probes do or accept.
+    fn latest_probe_edit(&self, name: &str, period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
+        self.latest_edit(name, period)
+    }
+    /// Returns whether a monitor's scattered failures or slowdown have stopped, although its verdict remains.
+    fn is_recovering(&self, _name: &str) -> bool {
+        false
+    }
     /// Returns whether a probe that started within a period has succeeded.
     async fn has_succeeded(&self, _name: &str, _period: Range<Ms>) -> bool {
         false
@@ -118,7 +126,7 @@ pub(crate) async fn suspected_edit<E>(
     name: &str,
     since: Ms,
 ) -> Option<MonitorEdit> {
-    let edit = facts.latest_edit(name, edit_window(since))?;
+    let edit = facts.latest_probe_edit(name, edit_window(since))?;
     let applied_at = Ms::try_from(edit.at.0.as_millisecond()).ok()? + EDIT_DELIVERY;
 
     let has_worked = applied_at < since && facts.has_succeeded(name, applied_at..since).await;

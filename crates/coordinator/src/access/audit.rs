@@ -78,6 +78,9 @@ pub(crate) struct Entry {
     pub(crate) status: Option<u16>,
     /// The number of calls that this entry represents. Rejections are aggregated per minute.
     pub(crate) count: u64,
+    /// Whether the call edited a monitor without changing its probe. Releases up to 0.8.0 do not record it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_probe: bool,
 }
 
 /// A response extension that names the object of a change when the request path does not.
@@ -98,6 +101,8 @@ pub(crate) struct Call {
     pub(crate) action: &'static str,
     pub(crate) target: String,
     pub(crate) status: u16,
+    /// See [`Entry::keeps_probe`].
+    pub(crate) keeps_probe: bool,
 }
 
 impl Call {
@@ -106,6 +111,7 @@ impl Call {
             action,
             target: target.to_owned(),
             status: status.as_u16(),
+            keeps_probe: false,
         }
     }
 }
@@ -139,6 +145,7 @@ impl Entry {
             outcome: Outcome::Ok,
             status: Some(status),
             count: 1,
+            keeps_probe: false,
         }
     }
 }

@@ -173,6 +173,7 @@ impl Batch<'_> {
             action,
             target: id.to_string(),
             status,
+            keeps_probe: false,
         });
     }
 

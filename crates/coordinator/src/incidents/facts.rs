@@ -16,7 +16,9 @@ use store::{Store as _, StoreError};
 use verdict::Transition;
 use verdict::internal::RuleId;
 
+use super::Sources;
 use super::{Incidents, rows};
+use crate::access::audit::edits::EditKind;
 use crate::base::clock::duration_ms;
 use crate::control::transitions;
 use crate::history::probes::{self, StoredProbe};
@@ -117,13 +119,16 @@ impl Facts<StoreError> for Lookup<'_> {
     }
 
     fn latest_edit(&self, name: &str, period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
-        let period = Time::from_unix_ms(*period.start())..=Time::from_unix_ms(*period.end());
-        let sources = &self.service.sources;
-        sources
-            .audit
-            .edits
-            .latest(name, period.clone())
-            .or_else(|| sources.file_edits.latest(name, period))
+        latest_edit(&self.service.sources, name, EditKind::Any, &period)
+    }
+
+    fn latest_probe_edit(&self, name: &str, period: RangeInclusive<Ms>) -> Option<MonitorEdit> {
+        latest_edit(&self.service.sources, name, EditKind::OfProbe, &period)
+    }
+
+    fn is_recovering(&self, name: &str) -> bool {
+        let row = self.service.sources.status.summaries().get(name);
+        row.is_some_and(|row| row.summary.is_recovering)
     }
 
     async fn has_succeeded(&self, name: &str, period: Range<Ms>) -> bool {
@@ -271,4 +276,15 @@ fn describe(monitor: Monitor) -> MonitorInfo {
         runbook: spec.runbook,
         generation: monitor.generation,
     }
+}
+
+fn latest_edit(
+    sources: &Sources,
+    name: &str,
+    kind: EditKind,
+    period: &RangeInclusive<Ms>,
+) -> Option<MonitorEdit> {
+    let period = Time::from_unix_ms(*period.start())..=Time::from_unix_ms(*period.end());
+    let by_api = sources.audit.edits.latest(name, kind, period.clone());
+    by_api.or_else(|| sources.file_edits.latest(name, kind, period))
 }

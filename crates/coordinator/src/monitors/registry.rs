@@ -188,21 +188,21 @@ impl Registry {
         for ((id, spec), before) in monitors.iter().zip(Stored::read(&self.store, &ids).await?) {
             summary.created += usize::from(before.monitor.is_none());
             summary.changed += usize::from(before.monitor.is_some());
-            if before.monitor.is_some() {
-                let author = Some("a change in the monitors directory".to_owned());
-                self.file_edits.add(
-                    id.as_str(),
-                    MonitorEdit::new(telemetry::clock::wall().into(), author),
-                );
-            }
-            writes.push(Write {
+            let write = Write {
                 id: id.clone(),
                 before,
                 definition: normalised(spec),
                 ownership: Ownership::default(),
                 is_from_file: true,
                 call: None,
-            });
+            };
+
+            if write.before.monitor.is_some() {
+                let author = Some("a change in the monitors directory".to_owned());
+                let edit = MonitorEdit::new(telemetry::clock::wall().into(), author);
+                self.file_edits.add(id.as_str(), edit, write.keeps_probe());
+            }
+            writes.push(write);
         }
         self.save(writes).await.map(drop)
     }

@@ -31,9 +31,9 @@ pub(crate) fn call(effect: &Effect) -> Option<Call> {
         Action::Deleted => delete,
         Action::Unchanged => return None,
     };
-    Some(Call {
+    Some(Call::new(
         action,
-        target: effect.resource.name.clone(),
-        status: status_of(effect.action).as_u16(),
-    })
+        &effect.resource.name,
+        status_of(effect.action),
+    ))
 }

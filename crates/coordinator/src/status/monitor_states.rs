@@ -69,6 +69,7 @@ use crate::fleet::connections::Identity;
 use crate::fleet::regions::RegionFilter;
 use crate::status::operations::Operations;
 use crate::status::summaries::Summaries;
+pub(crate) use evaluation::probe_hash;
 
 /// The origin and timing of a record that is being applied.
 #[derive(Debug)]
@@ -168,7 +169,7 @@ impl MonitorStates {
         self.operations.set(monitor);
         let spec = &monitor.spec;
         let at = self.clock.ms(now);
-        let probe_hash = evaluation::probe_hash(spec);
+        let probe_hash = probe_hash(spec);
         let id = monitor.id.as_str();
         let mut guard = self.lock();
         let state = &mut *guard;

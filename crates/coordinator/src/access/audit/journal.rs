@@ -19,6 +19,8 @@ pub(crate) struct Row {
     pub(crate) id: String,
     /// The target of the row's last entry.
     pub(crate) target: String,
+    /// The monitors that the row's calls edited without changing their probes.
+    pub(crate) kept_probes: Vec<String>,
 }
 
 struct Request {
@@ -47,12 +49,16 @@ pub(crate) fn add(transaction: Transaction, calls: Vec<Call>) -> Result<Transact
     let Some(target) = calls.last().map(|call| call.target.clone()) else {
         return Ok(transaction);
     };
+    let kept = calls.iter().filter(|call| call.keeps_probe);
+    let kept_probes = kept.map(|call| call.target.clone()).collect();
+
     let at = super::now();
     let entries = calls.into_iter().map(|call| Entry {
         at,
         action: call.action.to_owned(),
         target: Some(call.target),
         status: Some(call.status),
+        keeps_probe: call.keeps_probe,
         ..author.clone()
     });
     let id = format!("{:016} {:016x}", at.as_millisecond(), fastrand::u64(..));
@@ -60,6 +66,7 @@ pub(crate) fn add(transaction: Transaction, calls: Vec<Call>) -> Result<Transact
         request.rows.borrow_mut().push(Row {
             id: id.clone(),
             target,
+            kept_probes,
         })
     });
     JOURNAL.put(transaction, id, &entries.collect())

@@ -57,6 +57,7 @@ impl RejectionCounts {
             outcome: Outcome::Refused,
             status: None,
             count,
+            keeps_probe: false,
         };
         let counts = self.counts.into_iter();
         let counted = counts.map(|((address, key, action, status), (at, count))| Entry {

@@ -1,5 +1,6 @@
 //! Runs a request that may change something, and records it in the audit log.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -82,7 +83,15 @@ pub(super) async fn run_audited(
         let author = change.entry(change.action, None, StatusCode::OK.as_u16());
         let (response, mut journal_rows) = journal::scope(author, next.run(request)).await;
         let audit = &state.clients.audit;
-        let entries = change.entries(audit, &response);
+        let mut entries = change.entries(audit, &response);
+        let kept_probes = BTreeSet::from_iter(journal_rows.iter().flat_map(|row| &row.kept_probes));
+        for entry in &mut entries {
+            entry.keeps_probe = entry
+                .target
+                .as_ref()
+                .is_some_and(|target| kept_probes.contains(target));
+        }
+
         // After a failure, only the journal shows whether a change was stored, so its row stays for the next start.
         let is_complete = entries.iter().all(|entry| entry.outcome == Outcome::Ok);
         journal_rows.retain(|row| {

@@ -73,6 +73,7 @@ pub(in crate::api) async fn apply(
                     action: actions(kind)[0],
                     target: id.clone(),
                     status: problem.status,
+                    keeps_probe: false,
                 }));
                 let kind = kind.to_string();
                 outcome.failures.push(ResourceFailure { kind, id, problem });

@@ -9,6 +9,7 @@ use crate::base::monitor_options::OPTIONS;
 use crate::monitors::entries;
 use crate::monitors::ownership::{OWNERSHIP, Ownership};
 use crate::scheduling::placement::Update;
+use crate::status::monitor_states::probe_hash;
 
 /// What the store has under a monitor's name.
 #[derive(Debug, Default)]
@@ -69,6 +70,14 @@ pub(super) struct Write {
 }
 
 impl Write {
+    /// Returns whether the monitor exists, and its probes will do and accept the same as before.
+    pub(super) fn keeps_probe(&self) -> bool {
+        let (spec, options) = self.definition.clone().into_parts();
+        let before = self.before.monitor.as_ref();
+        before.is_some_and(|before| probe_hash(&before.spec) == probe_hash(&spec))
+            && self.before.options.for_probe() == options.for_probe()
+    }
+
     /// Adds the entries that change to `entries`.
     fn stage(&self, mut entries: Transaction) -> Result<Transaction, StoreError> {
         let (id, options) = (self.id.as_str(), &self.definition.options);
@@ -136,7 +145,13 @@ impl Registry {
         let new = writes.iter().filter(|it| it.before.monitor.is_none());
         let new = Vec::from_iter(new.map(|it| it.id.to_string()));
         let mut entries = entries::clear_contracts(&self.store, &new).await?;
-        let calls = writes.iter().filter_map(|write| write.call.clone());
+        let calls = writes.iter().filter_map(|write| {
+            let call = write.call.clone()?;
+            Some(Call {
+                keeps_probe: write.keeps_probe(),
+                ..call
+            })
+        });
         entries = journal::add(entries, calls.collect())?;
         let (mut specs, mut all) = (Vec::new(), Vec::new());
         for write in writes {

@@ -247,7 +247,7 @@ impl MonitorStates {
 }
 
 /// Returns a hash of the settings that decide whether a probe succeeds.
-pub(super) fn probe_hash(spec: &MonitorSpec) -> u64 {
+pub(crate) fn probe_hash(spec: &MonitorSpec) -> u64 {
     let (all, mut hasher) = (
         serde_json::to_value(spec).unwrap_or_default(),
         DefaultHasher::new(),
