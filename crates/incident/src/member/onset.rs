@@ -72,8 +72,14 @@ impl Member {
             member.details = condition.details.clone();
         }
         // A lockout and a mere refusal share a verdict, and differ in severity.
+        let weight = (rank(seen.verdict), condition.severity);
+        let worst_weight = (rank(member.worst.0), member.severity);
+        // The end of an episode is described with its widest place.
+        let is_narrower = matches!(seen.verdict, Some(Verdict::Regional | Verdict::Partial))
+            && condition.details.regions.len() < member.worst.1.regions.len();
         if member.closure().is_some()
-            || (rank(seen.verdict), condition.severity) >= (rank(member.worst.0), member.severity)
+            || weight > worst_weight
+            || weight == worst_weight && !is_narrower
         {
             member.worst = (seen.verdict, condition.details.clone());
         }

@@ -114,3 +114,27 @@ fn monitors_that_start_in_different_regions_meet_at_the_settled_place() {
     assert_eq!(world.incident(1).monitors, ["a", "b", "c"]);
     assert!(world.incident(2).is_resolved());
 }
+
+#[test]
+fn a_resolved_incident_names_its_widest_place() {
+    let world = &mut World::run("1");
+    fail(world, "a", "regional provider:aws", "eu-aws us-aws", "");
+    let widest = world.incident(1).title;
+    world.wait(60);
+    fail(
+        world,
+        "a",
+        "regional region:us or provider:aws",
+        "us-aws",
+        "",
+    );
+    assert_ne!(world.incident(1).title, widest);
+
+    world.set("a", "up");
+    world.wait(120);
+
+    let incident = world.incident(1);
+    assert!(incident.is_resolved());
+    assert_eq!(incident.title, widest);
+    assert_eq!(incident.regions, ["eu", "us"]);
+}
