@@ -142,14 +142,19 @@ impl OverviewView<'_> {
             let rare = ["partial", "auth_walled", "rate_limited", "maintenance"];
             *count > 0 || self.query.verdict == value(*group) || !rare.contains(&value(*group))
         });
-        let is_ignored = self.drawn_counts()[DEGRADED] == 0;
-        shown.map(move |(group, count)| {
-            let drawn = if group == GROUPS[DEGRADED] && count > 0 && is_ignored {
-                Tone::Paused.named("Ignored")
+        let degraded = self.drawn_counts()[DEGRADED];
+        shown.flat_map(move |(group, count)| {
+            let tile = |drawn, count| (value(group).to_owned(), drawn, count);
+            let ignored = if group == GROUPS[DEGRADED] {
+                count - degraded
             } else {
-                state(group)
+                0
             };
-            (value(group).to_owned(), drawn, count)
+
+            let own =
+                (ignored == 0 || count > ignored).then(|| tile(state(group), count - ignored));
+            own.into_iter()
+                .chain((ignored > 0).then(|| tile(Tone::Paused.named("Ignored"), ignored)))
         })
     }
 
