@@ -107,6 +107,9 @@ impl Tracker {
             {
                 self.engine
                     .restate(subject, &condition.details.summary, now);
+                let facts = detection.update.facts.as_ref();
+                let is_recovering = facts.is_some_and(|facts| facts.is_recovering);
+                self.engine.set_recovering(subject, is_recovering, now);
             }
         }
     }

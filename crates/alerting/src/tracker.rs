@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentSeverity;
-use incident::internal::{Engine, Ignorable, TeamRule, member_name};
+use assessment::internal::Concern;
+use incident::internal::{Engine, Ignorable, TeamRule, Topic, member_name};
 use incident::{MINUTE, Ms, Subject};
 use notify::internal::{recipients, team as team_of};
 use resource::{ChannelType, ResourceSet};
@@ -122,6 +123,7 @@ impl Tracker {
         self.review_ignored(facts, &mut findings.inputs).await?;
         self.report(facts, findings).await?;
 
+        self.mark_recovering(facts);
         self.find_late_deploys(facts).await?;
         self.review_access(facts, troubled, logins).await
     }

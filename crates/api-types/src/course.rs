@@ -1,6 +1,7 @@
 //! Describes what an incident's start and end leave out.
 
 use model::internal::long_duration;
+use model::verdict::Verdict;
 
 use crate::Time;
 use crate::incidents::Incident;
@@ -10,7 +11,7 @@ use crate::member_facts::{FactsByMonitor, MemberFacts};
 const MIN_LEAD_SECONDS: i64 = 60;
 
 /// Returns labelled lines about the member that an incident describes: a correction by late results,
-/// its episodes, and a lesser problem before them. `clock` formats a time.
+/// a beginning recovery, a delay by maintenance, its episodes, and a lesser problem before them. `clock` formats a time.
 pub fn course(
     incident: &Incident,
     facts: &FactsByMonitor,
@@ -32,6 +33,15 @@ pub fn course(
             "this was not an outage. Late results show that {agents} reached the server throughout"
         );
         lines.push(("Correction", text));
+    }
+    if facts.is_recovering && until.is_none() {
+        let text = "the latest probes are normal; the alert ends when that has lasted";
+        lines.push(("Recovering", text.to_owned()));
+    }
+    if facts.follows_maintenance && until.is_none() {
+        let is_down = member.is_some_and(|member| member.verdict == Some(Verdict::Outage.into()));
+        let state = if is_down { "down" } else { "failing" };
+        lines.push(("Timing", format!("still {state} after maintenance")));
     }
     if let Some(episodes) = facts.episodes {
         let (count, since) = (episodes.count, clock(episodes.since));

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
-use crate::incidents::Incident;
+use crate::incidents::{Incident, IncidentDeploy};
 use crate::rollout::Rollout;
 
 /// The facts about each member, by the name of its monitor.
@@ -35,9 +35,18 @@ pub struct MemberFacts {
     pub weak_evidence_cause: Option<String>,
     /// What the summary states besides the error and the witnesses.
     pub remark: String,
-    /// The latest edit of the monitor in the 30 minutes before the problem, unless a probe succeeded in between.
+    /// The latest edit of the monitor's probe in the 30 minutes before the problem, unless a probe succeeded in between.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edit: Option<MonitorEdit>,
+    /// The monitor's latest deploy in the 30 minutes before the problem was announced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deploy: Option<IncidentDeploy>,
+    /// Whether the problem began before the end of a maintenance, which delayed its alert. Absent if it did not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_maintenance: bool,
+    /// Whether scattered failures or a slowdown have stopped, but not yet for long enough to end the alert. Absent if false.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovering: bool,
     /// Whether the problem ended with an edit of the monitor, instead of a recovery.
     pub ended_by_edit: bool,
     /// The edit that made the monitor ignore this warning. The problem may continue, and `ended_by_edit` is true.

@@ -63,6 +63,9 @@ pub struct StatusDetail {
     /// Whether the verdict is `degraded` because of a warning that the monitor ignores. Absent if it is not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_ignored: bool,
+    /// Whether the scattered failures or the slowdown behind the verdict have stopped. Absent if they have not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovering: bool,
     /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
     #[serde(default)]
     pub network_findings: Vec<NetworkFinding>,

@@ -18,6 +18,7 @@ mod pending;
 mod queries;
 mod replacements;
 pub(crate) mod responses;
+mod restatements;
 mod rewind;
 pub(crate) mod storms;
 pub(crate) mod teams;

@@ -9,7 +9,7 @@ mod other;
 mod place;
 mod problem;
 mod short;
-mod subjects;
+pub(crate) mod subjects;
 #[cfg(test)]
 mod tests;
 

@@ -8,6 +8,7 @@ use api_types::member_facts::MemberFacts;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Context;
+use crate::message::subjects::deploy_of;
 
 /// What an update leads with.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -67,6 +68,7 @@ impl News {
             more => format!("{}, and {more} more monitors are affected", member.title),
         };
 
+        let facts = BTreeMap::from_iter(self.facts.clone().map(|facts| (name.clone(), facts)));
         let lead = Incident {
             title,
             monitors: vec![name.clone()],
@@ -80,15 +82,12 @@ impl News {
                 .evidence
                 .clone()
                 .filter(|evidence| evidence.monitor == *name),
-            deploy: incident
-                .deploy
-                .clone()
-                .filter(|deploy| deploy.monitor == *name),
+            deploy: deploy_of(&[member], incident, &facts),
             ..incident.clone()
         };
         let own = Context {
             failures: Vec::from_iter(self.failure.clone()),
-            facts: BTreeMap::from_iter(self.facts.clone().map(|facts| (name.clone(), facts))),
+            facts,
             trace: context.trace.clone().filter(|_| lead.evidence.is_some()),
             time_zone: context.time_zone.clone(),
             ..Context::default()

@@ -259,6 +259,8 @@ impl IncidentPage<'_> {
             Tone::Paused.named("Ignored")
         } else if member.state != MemberState::Failing {
             member.state.shown()
+        } else if own.is_some_and(|own| own.is_recovering) {
+            Tone::Unknown.named("Recovering")
         } else if self.is_tool_change() {
             Tone::Degraded.named("Tools changed")
         } else if member.severity == api_types::incidents::IncidentSeverity::Warning {

@@ -264,6 +264,8 @@ impl Stateful for StatusDetail {
     fn shown(&self) -> State {
         if self.is_ignored && !self.paused {
             Tone::Up.named("Up, 1 ignored")
+        } else if self.is_recovering && !self.paused {
+            Tone::Unknown.named("Recovering")
         } else {
             self.status.shown()
         }

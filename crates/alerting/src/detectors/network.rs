@@ -152,6 +152,7 @@ impl<'a> Warning<'a> {
 
         let mut facts = self.assessment.facts();
         facts.remark.clone_from(&self.condition.details.summary);
+        facts.is_recovering = self.finding.eased_at.is_some();
         let observation = Observation {
             verdict: Some(Verdict::Degraded),
             evidence: Some(self.evidence),

@@ -136,7 +136,7 @@ impl Tracker {
     }
 }
 
-/// Adds the edit and the deploy that preceded a problem.
+/// Adds the edit, the deploy and the maintenance that preceded a problem.
 async fn add_changes<E>(
     facts: &impl Facts<E>,
     name: &str,
@@ -156,6 +156,9 @@ async fn add_changes<E>(
     };
     member.edit = suspected_edit(facts, name, since).await;
     seen.deploy = facts.latest_deploy(name, until).await?;
+    member.deploy.clone_from(&seen.deploy);
+    member.follows_maintenance =
+        transition.previous == Verdict::Maintenance && transition.verdict != Verdict::Unknown;
     Ok(())
 }
 

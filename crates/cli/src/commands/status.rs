@@ -194,11 +194,11 @@ fn row(status: &Status) -> [String; 6] {
     ]
 }
 
-fn render_details(status: &Status) -> String {
+fn render_details(status: &StatusDetail) -> String {
     let mut lines = format!(
         "{}  {}  since {}\n{}\nurl: {}\n",
         text(&status.monitor),
-        verdict_word(&status.verdict, status.reason.as_deref()),
+        state_word(status),
         seconds(status.since),
         prose(&status.why),
         prose(&status.url),
@@ -287,6 +287,18 @@ fn verdict_word(verdict: &Lenient<Verdict>, reason: Option<&str>) -> String {
     let name = verdict.known().map(|known| verdict_name(*known));
     name.map_or_else(|| text(verdict), str::to_owned)
         .to_uppercase()
+}
+
+/// Like [`verdict_word`], with the words of the web UI for a terminal. A pipe always gets the verdict.
+fn state_word(status: &StatusDetail) -> String {
+    let is_for_people = style::terminal_width().is_some() && !status.paused;
+    if is_for_people && status.is_ignored {
+        "UP".to_owned()
+    } else if is_for_people && status.is_recovering {
+        "RECOVERING".to_owned()
+    } else {
+        verdict_word(&status.verdict, status.reason.as_deref())
+    }
 }
 
 /// Formats a region's state with the names that verdicts have.
@@ -415,7 +427,10 @@ ap-1   ap      parallax-testbed 1  -
 eu-1   eu      parallax-testbed 1  -
 us-1   us      parallax-testbed 1  -
 ";
-        assert_eq!(render_details(&parse(&status)), expected);
+        assert_eq!(
+            render_details(&serde_json::from_value(status.clone()).unwrap()),
+            expected
+        );
         let outage = row(&parse(&sample::response("monitors/broken/status")));
         assert_eq!(outage[..3], ["broken", "OUTAGE", "protocol"]);
     }
@@ -424,7 +439,7 @@ us-1   us      parallax-testbed 1  -
     fn does_not_claim_that_a_single_witness_cannot_page() {
         let mut status = docs();
         status["witnesses"]["independent"] = json!(1);
-        let shown = render_details(&parse(&status));
+        let shown = render_details(&serde_json::from_value(status.clone()).unwrap());
         assert!(shown.contains("1 independent\n"), "{shown}");
     }
 
@@ -436,7 +451,7 @@ us-1   us      parallax-testbed 1  -
         status["why"] = json!("a\u{1b}[2J");
         status["regions"][0]["state"] = json!("b\u{1b}[2J");
         status["regions"][0]["agents"][0]["edge"] = json!({ "provider": "new", "pop": "FRA" });
-        let shown = render_details(&parse(&status));
+        let shown = render_details(&serde_json::from_value(status.clone()).unwrap());
         for part in ["FLAPPING", "a\\u{1b}[2J", "b\\u{1b}[2J", "new FRA"] {
             assert!(shown.contains(part), "{shown}");
         }
@@ -449,6 +464,7 @@ us-1   us      parallax-testbed 1  -
         status.why.clone_from(&why);
         assert_eq!(row(&status)[5], why);
         status.why.push('x');
+        let status = serde_json::from_value(json!(status)).unwrap();
         assert!(render_details(&status).contains(&format!("\n{why}…\n")));
     }
 

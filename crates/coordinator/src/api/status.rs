@@ -101,6 +101,7 @@ pub(super) async fn build(
         failed_checks,
         slow_regions: view.slow_regions,
         is_ignored,
+        is_recovering: is_recovering(state, monitor),
         place: view.place,
         rollout,
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
@@ -111,6 +112,11 @@ pub(super) async fn build(
         ignore_warnings: lenient(options.ignore_warnings),
         ignore_tools: options.ignore_tools,
     })
+}
+
+fn is_recovering(state: &AppState, monitor: &Monitor) -> bool {
+    let row = state.monitors.status.summaries().get(monitor.id.as_str());
+    row.is_some_and(|row| row.summary.is_recovering)
 }
 
 fn witnesses(

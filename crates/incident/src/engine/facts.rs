@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use api_types::member_facts::MemberFacts;
 use serde::{Deserialize, Serialize};
 
+use crate::member::Onset;
 use crate::render::unix_ms;
 use crate::{DEPLOY_WINDOW, Details, Member, Ms};
 
@@ -26,12 +27,21 @@ pub(crate) struct StoredFacts {
 
 impl Member {
     /// Takes the facts for each description that it has taken from an observation.
-    pub(super) fn adopt_facts(&mut self, mut facts: Option<MemberFacts>, details: &Details) {
-        // A later edit is more likely an attempt to repair the episode than its cause.
+    pub(super) fn adopt_facts(
+        &mut self,
+        mut facts: Option<MemberFacts>,
+        details: &Details,
+        onset: Onset,
+    ) {
         if let Some(facts) = &mut facts {
-            let known = self.facts.present.as_ref().and_then(|it| it.edit.clone());
-            let mut edits = facts.edit.take().into_iter().chain(known);
+            let known = self.facts.present.clone().unwrap_or_default();
+            // A later edit or deploy is more likely an attempt to repair the episode than its cause.
+            let mut edits = facts.edit.take().into_iter().chain(known.edit);
             facts.edit = edits.find(|edit| edit_window(self.since).contains(&unix_ms(edit.at)));
+            if onset == Onset::Continues {
+                facts.deploy = known.deploy;
+                facts.follows_maintenance |= known.follows_maintenance;
+            }
         }
         if self.details == *details {
             self.facts.present.clone_from(&facts);

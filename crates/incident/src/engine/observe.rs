@@ -9,7 +9,7 @@ use super::Engine;
 use super::inhibitions::{BY_LOSS, LOSSY_FAILURE_DELAY};
 use crate::member::Onset;
 use crate::verdicts::rank;
-use crate::{Condition, Entry, Header, Member, MonitorInfo, Ms, Observation, Signal, Subject};
+use crate::{Condition, Entry, Header, Member, MonitorInfo, Ms, Observation, Signal};
 
 /// Everything that one event says about one subject.
 #[derive(Debug, Clone)]
@@ -72,26 +72,6 @@ impl Engine {
         }
         if let Some(ended_at) = update.ended_at {
             self.backdate_end(&subject, ended_at);
-        }
-    }
-
-    /// Replaces the figures of a problem that continues. This sends no message, but later ones have them.
-    pub fn restate(&mut self, subject: &Subject, summary: &str, now: Ms) {
-        if self
-            .failing_details(subject)
-            .is_none_or(|details| details.summary == summary)
-        {
-            return;
-        }
-
-        let incident = self.update_member(subject, |member| {
-            summary.clone_into(&mut member.details.summary);
-            if let Some(facts) = &mut member.facts.present {
-                summary.clone_into(&mut facts.remark);
-            }
-        });
-        if let Some(id) = incident {
-            self.edit(id, now, |_| {});
         }
     }
 
@@ -203,7 +183,7 @@ impl Engine {
         let (mut member, mut onset) = Member::failing(before, observation, condition, header);
         let before = before.cloned();
         let previous = previous.map(|(id, member)| (id, member.is_active()));
-        member.adopt_facts(facts, &condition.details);
+        member.adopt_facts(facts, &condition.details, onset);
 
         let (id, event) = self.place(observation, condition, member.severity, now);
         if let Some(before) = &before

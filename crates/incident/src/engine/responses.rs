@@ -70,8 +70,8 @@ impl<'a> Author<'a> {
         }
     }
 
-    /// Returns copies of the rows that the author may act on, and has been told of. An author who has
-    /// been told of no active one can only mean the others.
+    /// Returns copies of the announced rows that the author may act on. If no active member was
+    /// announced, it returns all rows that the author may act on.
     fn members(self, record: &Record) -> Vec<(String, Member)> {
         let own = record
             .members

@@ -31,7 +31,7 @@ pub(super) fn message(
     context: &Context,
     now: Time,
 ) -> Message {
-    let titled = as_titled(incident);
+    let titled = as_titled(incident, &context.facts);
     let problem = Problem::of(&titled, context);
     let is_current = change != Change::Resolved && recovering_since(change, incident).is_none();
     let cause = problem.cause().filter(|_| is_current);
@@ -58,7 +58,7 @@ pub(super) fn message(
     }
     message.fact("Edit", problem.edit().as_deref());
     // Another member's deploy does not show that these had none.
-    if titled.deploy == incident.deploy {
+    if titled.deploy.is_some() || incident.deploy.is_none() {
         message.fact("Deploy", &*deploy(&titled));
     }
     message.fact("Hint", restart_hint(change, incident, context));

@@ -36,7 +36,7 @@ pub(super) fn message(
 ) -> Message {
     let news = context.news.as_ref().filter(|_| change == Change::Updated);
     let focus = news.and_then(|news| news.focus(incident, context));
-    let titled = as_titled(incident);
+    let titled = as_titled(incident, &context.facts);
     let (lead, lead_context) = focus
         .as_ref()
         .map_or((&*titled, context), |(lead, own)| (lead, own));

@@ -10,7 +10,7 @@ use model::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{findings, row, verdict_word, warnings};
+use super::{findings, row, state_word, warnings};
 use crate::api::Error;
 use crate::commands::route::{is_uncovered, uncovered_warning};
 use crate::table::{age, join, plural, prose, table, text};
@@ -75,7 +75,7 @@ impl Entry {
     }
 
     fn verdict(&self) -> String {
-        verdict_word(&self.status.verdict, self.status.reason.as_deref())
+        state_word(&self.status)
     }
 
     /// Returns what deserves attention apart from the verdict.

@@ -103,6 +103,14 @@ impl<'a> Explanation<'a> {
             Some(active) if current.verdict == Verdict::Maintenance => {
                 maintenance::explanation(active)
             }
+            _ if let Some(share) = view.share
+                && super::is_recovering(self.state, self.monitor) =>
+            {
+                let (failures, probes) = (share.failures, share.probes);
+                format!(
+                    "Recovering: the latest probes succeed, after {failures} of the last {probes} had failed"
+                )
+            }
             _ if errors == Errors::Omitted && is_present => {
                 sentence_without_error(current, view.share.as_ref())
             }
