@@ -1,4 +1,4 @@
-//! A response silences only what its author was told.
+//! An acknowledgement or a snooze covers only announced monitors.
 
 use super::*;
 
