@@ -1,5 +1,7 @@
 //! States assertions and their failures in words.
 
+use std::borrow::Cow;
+
 use serde_json::{Map, Value};
 
 use super::budget::OverLimit;
@@ -9,6 +11,8 @@ use crate::tool_result::{TEXT_PATH, describes_error, quote_result};
 
 /// Maximum length of a value that the user wrote, in characters.
 const MAX_EXPECTED_CHARS: usize = 60;
+/// How much of a line or an object may precede the text that a quote is about.
+const MAX_LEAD_BYTES: usize = 80;
 
 /// Describes a failure. The server's value comes early, because messages cut long descriptions.
 pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) -> String {
@@ -22,6 +26,13 @@ pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) 
         }
         (Violation::Missing(value), None) => {
             format!("{subject} is missing from {}", outline(value))
+        }
+        (Violation::Unmet(condition @ Condition::NotContains(part), value), None) => {
+            let expected = expected(*condition);
+            format!(
+                "{subject} is {}, expected it {expected}",
+                quote_around(value, part)
+            )
         }
         (Violation::Unmet(condition, value), None) => {
             let expected = expected(*condition);
@@ -97,6 +108,11 @@ fn filter(conditions: &Conditions<'_>) -> Option<String> {
         &conditions.all[..],
         path.split_once("[?")?,
     ) {
+        (
+            Document::Whole,
+            [Condition::Absent],
+            ("$.content", r#"@.text < "{" || @.text >= "|""#),
+        ) => "to have only JSON objects".to_owned(),
         (Document::Whole, [Condition::Absent], ("$.content", filter)) => {
             format!("not to begin with {}", prefix_of(filter)?)
         }
@@ -163,6 +179,36 @@ fn outline(value: &Value) -> String {
         | Value::Array(_)
         | Value::Object(_) => quote(value),
     }
+}
+
+/// Like [`quote`], but begins shortly before `part` if the start of the value does not have it.
+fn quote_around(value: &Value, part: &str) -> String {
+    let start = quote(value);
+    if start.contains(part) {
+        return start;
+    }
+
+    let blocks = value["content"].as_array().into_iter().flatten();
+    let mut texts = value
+        .as_str()
+        .into_iter()
+        .chain(blocks.filter_map(|block| block["text"].as_str()));
+    let text = texts
+        .find(|text| text.contains(part))
+        .map_or_else(|| Cow::Owned(value.to_string()), Cow::Borrowed);
+    let Some(found) = text.find(part) else {
+        return start;
+    };
+
+    // A quote that began inside a secret would hide that secret from the redaction.
+    let before = &text[..found];
+    let row = before
+        .rfind(['\n', '{'])
+        .filter(|at| found - at <= MAX_LEAD_BYTES);
+    let word = || before.rfind([' ', '\t', '\n', '"']).map_or(0, |at| at + 1);
+    let from = row.unwrap_or_else(word);
+    let cut = if from > 0 { "…" } else { "" };
+    format!("\"{cut}{}\"", quote_result(&text[from..]))
 }
 
 /// Quotes a value. A whole result or a content block is quoted by its text.

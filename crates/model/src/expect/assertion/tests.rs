@@ -150,3 +150,21 @@ fn the_suggestions_of_release_0_7_read_well() {
         assert!(!(failure + &describe_assertion(&assertion)).contains('$'));
     }
 }
+
+#[test]
+fn a_forbidden_text_is_quoted_where_it_occurs() {
+    let rows = format!("{}\nErrorLog has 3 rows", "orders has 7 rows\n".repeat(40));
+    let block = |text: &str| json!({ "type": "text", "text": text });
+    let result = json!({ "content": [block(&rows)] });
+    let blocks = json!({ "content": [block("orders"), block(r#"{"query":"item <> 'Error'"}"#)] });
+
+    for (path, result, quoted) in [
+        ("$.content[0].text", result, "ErrorLog has 3 rows"),
+        ("$", blocks, "item <> 'Error'"),
+    ] {
+        let assertion: Assertion =
+            serde_json::from_value(json!({ "path": path, "not_contains": "Error" })).unwrap();
+        let violation = assertion.broken(&result).unwrap();
+        assert!(violation.contains(quoted), "{violation}");
+    }
+}
