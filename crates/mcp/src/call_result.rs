@@ -10,7 +10,7 @@ mod tests;
 use std::io::Cursor;
 
 use model::expect::Assertion;
-use model::internal::wrapped_text;
+use model::internal::{demands_error, wrapped_text};
 use serde_json::{Value, json};
 
 use crate::Findings;
@@ -23,13 +23,11 @@ const MAX_BYTES: usize = 8 << 10;
 pub struct CallResult {
     /// Name of the tool, escaped.
     pub tool: String,
-    has_assertion: bool,
+    /// Whether an assertion of the call demands the error that the result reports.
+    is_expected_error: bool,
     /// The text of each content block. Other blocks have their type instead.
     blocks: Vec<String>,
-    starts_with_text: bool,
-    /// Whether the last of the blocks may be incomplete.
-    is_cut: bool,
-    /// Whether that block was JSON before it was cut.
+    /// Whether the last of the blocks is JSON that was cut.
     is_cut_json: bool,
     /// Whether the structured content only repeats the text.
     is_wrapped: bool,
@@ -50,10 +48,12 @@ pub struct PlainError {
     pub text: String,
     /// An assertion that rejects this error and no working result.
     pub assertion: Option<Assertion>,
+    /// The JSON member that reports the error. `None` for a text.
+    member: Option<&'static str>,
 }
 
 impl CallResult {
-    pub(crate) fn new(tool: &str, has_assertion: bool, result: &Value) -> Self {
+    pub(crate) fn new(tool: &str, assertions: &[Assertion], result: &Value) -> Self {
         let mut blocks = Vec::new();
         let mut room = MAX_BYTES;
         for block in result["content"].as_array().into_iter().flatten() {
@@ -73,12 +73,10 @@ impl CallResult {
 
         let last = result["content"][blocks.len().saturating_sub(1)]["text"].as_str();
         let is_json = |text| serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
-        Self {
+        let mut call = Self {
             tool: model::text::line(tool, 128),
-            has_assertion,
+            is_expected_error: false,
             blocks,
-            starts_with_text: result["content"][0]["text"].is_string(),
-            is_cut: room == 0,
             is_cut_json: room == 0 && last.is_some_and(is_json),
             is_wrapped: wrapped_text(result).is_some(),
             structured: result
@@ -86,7 +84,15 @@ impl CallResult {
                 .filter(|value| !value.is_null())
                 .map(json_start)
                 .unwrap_or_default(),
+        };
+
+        if !assertions.is_empty()
+            && let Some(error) = call.error()
+        {
+            let is_demand = |assertion| demands_error(assertion, error.member);
+            call.is_expected_error = assertions.iter().any(is_demand);
         }
+        call
     }
 
     /// Returns the content, or else the structured content.
@@ -98,22 +104,23 @@ impl CallResult {
         self.blocks.join("\n")
     }
 
-    /// Returns the error that the result reports. A call with an assertion is judged only by that.
+    /// Returns the error that the result reports, unless an assertion of the call demands it.
     #[must_use]
     pub fn plain_error(&self) -> Option<PlainError> {
-        if self.has_assertion {
+        if self.is_expected_error {
             return None;
         }
         self.error()
     }
 
-    /// Like [`Self::plain_error`], also for a call with an assertion.
-    pub(crate) fn error(&self) -> Option<PlainError> {
+    /// Like [`Self::plain_error`], also for an error that is demanded.
+    fn error(&self) -> Option<PlainError> {
         let structured = parse(&self.structured);
         if let Some(member) = error_json::find(&structured) {
             return Some(PlainError {
                 text: error_json::excerpt(&structured),
                 assertion: member.assertion_on_structure(),
+                member: Some(member.name()),
             });
         }
 
@@ -126,6 +133,7 @@ impl CallResult {
             return Some(PlainError {
                 text: error_json::excerpt(&json),
                 assertion: member.assertion_on_text(text),
+                member: Some(member.name()),
             });
         }
 
@@ -135,6 +143,7 @@ impl CallResult {
         Some(PlainError {
             assertion: does_not_start_with(error_text::opening(text)?),
             text: text.clone(),
+            member: None,
         })
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod assertion;
 pub(crate) mod budget;
 pub(crate) mod check;
 mod condition;
+pub(crate) mod demands;
 mod origin;
 pub(crate) mod path;
 mod result_json;

@@ -43,7 +43,7 @@ pub fn wrapped_text(result: &Value) -> Option<&str> {
     (members.len() == 1 && result["content"][0]["text"] == text).then_some(text)
 }
 
-/// Returns whether the user has said what a call's result must be. Nothing else then judges it.
+/// Returns whether the user has said what a call's result must be.
 #[must_use]
 pub const fn has_assertion(expect: &CallExpect) -> bool {
     expect.schema.is_some() || !expect.assertions.is_empty()
@@ -80,7 +80,7 @@ pub struct ResultPreview {
     pub tool: String,
     /// Printable lines.
     pub text: String,
-    /// Assertions that the result meets, strictest first. There are none for an error.
+    /// Assertions on the result's status or shape. There are none for an error, or for plain text.
     pub offers: Vec<AssertionOffer>,
 }
 
@@ -93,7 +93,7 @@ impl std::fmt::Debug for ResultPreview {
 /// An assertion that a user can add to a call.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AssertionOffer {
-    /// The words that follow "The result", such as `is not empty`.
+    /// The words that follow "The result", such as `has status equal to "ok"`.
     pub label: String,
     /// The assertion.
     pub assertion: Assertion,

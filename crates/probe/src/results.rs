@@ -131,11 +131,7 @@ fn preview(call: &CallResult, scrubber: &Scrubber<'_>) -> ResultPreview {
     }
 
     let mut offers = call.offers();
-    offers.retain(|offer| {
-        // A phrase can be the start of a secret, which is too short to be recognised alone.
-        let phrase = offer.assertion.contains.as_deref().unwrap_or_default();
-        redacted.contains(phrase) && is_printable(&offer.assertion, scrubber)
-    });
+    offers.retain(|offer| is_printable(&offer.assertion, scrubber));
     ResultPreview {
         tool: call.tool.clone(),
         text: shown,

@@ -34,9 +34,9 @@ async fn notes_server() -> (Value, Arc<AtomicBool>) {
 
 async fn respond(State(is_dead): State<Arc<AtomicBool>>, Json(message): Json<Value>) -> Response {
     let text = if is_dead.load(Ordering::Relaxed) {
-        ERROR
+        format!("{ERROR} for {TOKEN}")
     } else {
-        "Found 1 note: <b>salaries</b>"
+        json!({ "notes": [format!("<b>salaries</b> for {TOKEN}")] }).to_string()
     };
     let result = match message["method"].as_str() {
         _ if message["id"].is_null() => return StatusCode::ACCEPTED.into_response(),
@@ -48,7 +48,7 @@ async fn respond(State(is_dead): State<Arc<AtomicBool>>, Json(message): Json<Val
             "name": "list_notes", "inputSchema": { "type": "object" }, "annotations": { "readOnlyHint": true },
         }] }),
         Some("tools/call") => {
-            json!({ "content": [{ "type": "text", "text": format!("{text} for {TOKEN}") }] })
+            json!({ "content": [{ "type": "text", "text": text }] })
         }
         _ => json!({}),
     };

@@ -11,6 +11,7 @@ use crate::style::Canvas;
 use crate::table::join;
 
 const WHY_CALL: &str = "Listing tools does not test their back end, so call one that reaches it.";
+const STOP_BACK_END: &str = "A tool may answer without its back end. To find out, stop the back end once and repeat the call.";
 const NO_SUGGESTION: &str = "No tool is known to be safe to call. To see all tools:";
 const FAIL_ON_ERRORS: &str = "--fail-on-error-result";
 
@@ -26,17 +27,22 @@ pub(crate) fn after_probe(
     canvas: Canvas,
 ) -> String {
     let Some(choices) = &details.suggestions else {
-        return match (assertions(details), add) {
-            (None, _) => String::new(),
-            (Some(options), Some(add)) => {
-                "\n".to_owned()
-                    + &pasteable("To monitor this:", &format!("{add} {options}"), canvas)
-            }
-            (Some(_), None) => paragraph(
-                "To monitor this, pass the same calls and their --assert to `parallax monitor add URL` or `parallax monitor edit NAME`.",
+        if !has_sound_results(details) {
+            return String::new();
+        }
+
+        let options =
+            Vec::from_iter(assertions(details).chain([FAIL_ON_ERRORS.to_owned()])).join(" ");
+        let step = match add {
+            Some(add) => pasteable("To monitor this:", &format!("{add} {options}"), canvas),
+            None => paragraph(
+                &format!(
+                    "To monitor this, pass the same calls and {FAIL_ON_ERRORS} to `parallax monitor add URL` or `parallax monitor edit NAME`."
+                ),
                 canvas,
             ),
         };
+        return format!("\n{step}{}", paragraph(STOP_BACK_END, canvas));
     };
 
     let step = match suggestion(choices) {
@@ -55,13 +61,29 @@ pub(crate) fn after_probe(
 }
 
 /// Renders the step after a trial of a monitor that has at most one call.
-pub(crate) fn for_monitor(details: &ToolDetails, id: &MonitorId, canvas: Canvas) -> String {
+pub(crate) fn for_monitor(
+    details: &ToolDetails,
+    id: &MonitorId,
+    fails_on_errors: bool,
+    canvas: Canvas,
+) -> String {
     let edit = format!("parallax monitor edit {id}");
     let Some(choices) = &details.suggestions else {
-        return assertions(details).map_or_else(String::new, |options| {
-            let purpose = "To be paged also when the result looks different:";
-            "\n".to_owned() + &pasteable(purpose, &format!("{edit} {options} --try"), canvas)
-        });
+        let mut options = Vec::from_iter(assertions(details));
+        if has_sound_results(details) && !fails_on_errors {
+            options.push(FAIL_ON_ERRORS.to_owned());
+        }
+        if options.is_empty() {
+            return String::new();
+        }
+
+        let purpose = "To be paged also when the result is an error text:";
+        return "\n".to_owned()
+            + &pasteable(
+                purpose,
+                &format!("{edit} {} --try", options.join(" ")),
+                canvas,
+            );
     };
 
     let command = |call: &str| format!("{edit} {call} {FAIL_ON_ERRORS} --try");
@@ -90,20 +112,24 @@ fn suggestion(choices: &[ToolChoice]) -> Option<(String, String)> {
     let first = if call.contains("=<value>") {
         "Replace each <value>, and "
     } else {
-        "To check, "
+        "First, "
     };
-    let intro =
-        format!("Marked read-only: {names}. A tool may answer without its back end. {first}");
+    let intro = format!(
+        "Marked read-only: {names}. A tool may answer without its back end, which only stopping the back end shows. {first}"
+    );
     Some((intro, call))
 }
 
-/// Returns the options that make the shown results page if they change. An assertion replaces the
-/// warning about errors, so they also fail on those.
-fn assertions(details: &ToolDetails) -> Option<String> {
+/// Returns whether results are shown, and none is an error. An error has its own advice.
+fn has_sound_results(details: &ToolDetails) -> bool {
+    details.call_results.iter().flatten().next().is_some() && details.errors.is_empty()
+}
+
+/// Returns the options that add the offered assertions.
+fn assertions(details: &ToolDetails) -> impl Iterator<Item = String> {
     let results = details.call_results.iter().flatten();
-    let offers = results.filter_map(|shown| shown.offers.first());
-    let options = Vec::from_iter(offers.filter_map(|offer| assert_option(&offer.assertion)));
-    (!options.is_empty()).then(|| format!("{} {FAIL_ON_ERRORS}", options.join(" ")))
+    let offers = results.flat_map(|shown| &shown.offers);
+    offers.filter_map(|offer| assert_option(&offer.assertion))
 }
 
 /// Returns the options that call a tool, or `None` if they cannot express its name or arguments.

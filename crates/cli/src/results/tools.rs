@@ -62,7 +62,7 @@ pub(crate) struct ShownResult {
 /// An assertion that can be added to a call.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub(crate) struct Offer {
-    /// The words that follow "The result", such as `is not empty`.
+    /// The words that follow "The result", such as `has status equal to "ok"`.
     pub(crate) label: String,
     /// The value for `--assert`.
     pub(crate) assertion: Assertion,

@@ -101,7 +101,7 @@ fn is_message(value: &Value) -> bool {
 }
 
 /// Returns whether an object is a job, a row or a log entry, whose failure is the tool's data.
-fn is_record(members: &Map<String, Value>) -> bool {
+pub(super) fn is_record(members: &Map<String, Value>) -> bool {
     let identifies = |name: &String| match name.strip_suffix("_id").or(name.strip_suffix("Id")) {
         Some(thing) => !REQUEST_IDS.contains(&thing),
         None => ["id", "level"].contains(&name.as_str()),
@@ -110,6 +110,13 @@ fn is_record(members: &Map<String, Value>) -> bool {
 }
 
 impl ErrorMember {
+    pub(super) const fn name(&self) -> &'static str {
+        match self {
+            Self::Flag(name, _) | Self::Message(name) => name,
+            Self::Status(_) => "status",
+        }
+    }
+
     /// Only rules the error out, because a working result may lack the member.
     pub(super) fn assertion_on_structure(&self) -> Option<Assertion> {
         let condition = match self {

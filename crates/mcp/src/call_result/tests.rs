@@ -1,3 +1,5 @@
+mod offers;
+
 use super::*;
 
 fn text(text: &str) -> Value {
@@ -5,7 +7,7 @@ fn text(text: &str) -> Value {
 }
 
 fn read(result: &Value) -> CallResult {
-    CallResult::new("tool", false, result)
+    CallResult::new("tool", &[], result)
 }
 
 #[test]
@@ -42,11 +44,65 @@ fn notices_errors_and_names_an_assertion_that_rejects_only_them() {
         assert!(assertion.broken(&result).is_some(), "{result}");
         assert_eq!(assertion.broken(&working), None, "{result}");
         assert_eq!(call.offers(), []);
-        assert!(
-            CallResult::new("tool", true, &result)
-                .plain_error()
-                .is_none()
-        );
+    }
+}
+
+#[test]
+fn only_an_assertion_that_demands_the_error_turns_the_check_off() {
+    let message = text("Error: order 0 not found");
+    let json = text(r#"{"success": false, "cached": false, "error": "timeout"}"#);
+    for (result, fields, is_demanded) in [
+        (
+            &message,
+            json!({ "path": "$.content[?length(@.text) > 0]", "exists": true }),
+            false,
+        ),
+        (
+            &message,
+            json!({ "path": "$.content[0].text", "contains": "order" }),
+            false,
+        ),
+        (
+            &message,
+            json!({ "path": "$.content[0].text", "not_contains": "Exception" }),
+            false,
+        ),
+        (
+            &message,
+            json!({ "path": "$.content[0].text", "contains": "Error" }),
+            true,
+        ),
+        (
+            &message,
+            json!({ "path": "$.content[0].text", "contains": "not found" }),
+            true,
+        ),
+        (
+            &json,
+            json!({ "json_path": "$.success", "exists": true }),
+            false,
+        ),
+        (
+            &json,
+            json!({ "json_path": "$.cached", "equals": false }),
+            false,
+        ),
+        (
+            &json,
+            json!({ "json_path": "$.success", "equals": false }),
+            true,
+        ),
+        (
+            &json,
+            json!({ "json_path": "$.error", "equals": "timeout" }),
+            true,
+        ),
+    ] {
+        let assertion = assertion(fields.clone()).unwrap();
+        assert_eq!(assertion.broken(result), None, "{fields}");
+
+        let call = CallResult::new("tool", &[assertion], result);
+        assert_eq!(call.plain_error().is_none(), is_demanded, "{fields}");
     }
 }
 
@@ -82,66 +138,36 @@ fn accepts_results_that_only_mention_errors() {
 }
 
 #[test]
-fn the_offers_accept_the_working_result_and_reject_the_dead_one() {
+fn a_status_field_is_offered_and_rejects_another_status() {
     let structured = |value| json!({ "content": [], "structuredContent": value });
-    let wrapped =
-        |body| json!({ "content": text(body)["content"], "structuredContent": { "result": body } });
-    let pairs = [
-        (text(r#"[{"key": "OPS"}]"#), text("[]")),
-        (text(r#"[{"key": "OPS"}]"#), text("Failed to list projects")),
-        (text("Found 3 notes"), text("Error looking up notes")),
-        (text("42"), text("")),
-        (text("42"), text("Error: no database")),
+    for (working, dead) in [
         (text(r#"{"status":"green"}"#), text(r#"{"status":"red"}"#)),
         (
             text(r#"{"status":"ok","api":{"status":"ok"}}"#),
             text(r#"{"status":"down","api":{"status":"ok"}}"#),
         ),
         (
-            wrapped(r#"{"total": 0, "variables": []}"#),
-            wrapped("All connection attempts failed"),
-        ),
-        (
-            wrapped(r#"{"api": {"version": "3.1"}, "overall_status": "healthy"}"#),
-            wrapped(r#"{"api": {"error": "refused"}, "overall_status": "healthy"}"#),
-        ),
-        (
-            text(r#"{"status": "ok"}"#),
-            text(r#"{"status": "degraded"}"#),
-        ),
-        (
             structured(json!({ "status": "healthy" })),
             structured(json!({ "status": "degraded" })),
         ),
-        (
-            structured(json!({ "metrics": ["up"] })),
-            structured(json!({ "metrics": [] })),
-        ),
-    ];
-    for (working, dead) in pairs {
-        let offers = read(&working).offers();
-        let rejects = |result| {
-            offers
-                .iter()
-                .any(|offer| offer.assertion.broken(result).is_some())
+    ] {
+        let [offer] = &read(&working).offers()[..] else {
+            panic!("{working}");
         };
-        assert!(!rejects(&working) && rejects(&dead), "{offers:?} {dead}");
+        assert_eq!(offer.assertion.broken(&working), None);
+        assert!(offer.assertion.broken(&dead).is_some(), "{dead}");
     }
 }
 
 #[test]
-fn no_offer_rejects_an_ordinary_change() {
-    for (first, later) in [
-        (json!({ "jobs": [{ "id": 1 }] }), json!({ "jobs": [] })),
-        (json!({ "status": "idle" }), json!({ "status": "busy" })),
-        (
-            json!({ "users": { "ann": {} } }),
-            json!({ "users": { "bo": {} } }),
-        ),
+fn plain_text_and_an_empty_result_get_no_offer() {
+    for result in [
+        text("3 orders are open"),
+        text("Found 3 notes"),
+        text("42"),
+        json!({ "content": [] }),
     ] {
-        let offers = read(&text(&first.to_string())).offers();
-        assert_eq!(offers.len(), 1);
-        assert_eq!(offers[0].assertion.broken(&text(&later.to_string())), None);
+        assert_eq!(read(&result).offers(), [], "{result}");
     }
 }
 
@@ -161,11 +187,14 @@ fn judges_the_recorded_results_of_real_servers() {
 
     let mut misjudged = Vec::new();
     for case in &cases {
-        let call = CallResult::new(case["tool"].as_str().unwrap(), false, &case["result"]);
+        let call = CallResult::new(case["tool"].as_str().unwrap(), &[], &case["result"]);
         if case["is_sound"] != call.plain_error().is_none() {
             misjudged.push((case["case"].as_str(), call.text()));
         }
-        assert_eq!(case["is_sound"], !call.offers().is_empty(), "{case}");
+        assert!(
+            case["is_sound"] == true || call.offers().is_empty(),
+            "{case}"
+        );
         for offer in call.offers() {
             assert_eq!(offer.assertion.broken(&case["result"]), None);
         }
@@ -180,30 +209,16 @@ fn quotes_only_the_members_about_the_error() {
 }
 
 #[test]
-fn every_sound_result_gets_an_offer_that_it_meets() {
+fn json_that_is_larger_than_the_kept_start_gets_an_offer() {
     let rows = Vec::from_iter((0..2000).map(|id| json!({ "id": id, "note": "a \"}, b" })));
     let large = json!({ "count": 2000, "rows": rows });
     for result in [
-        text(""),
-        text("[]"),
-        text("{}"),
-        text("{'a': 1}"),
-        text(r#"{"message": "pong", "error": null}"#),
-        text("12:00 Error: full\n12:01 cleaned"),
-        text(&"word ".repeat(MAX_BYTES)),
         text(&large.to_string()),
-        text(&format!("{large}\nShowing 2000 of 9000")),
         json!({ "content": [], "structuredContent": large }),
-        json!({ "content": [] }),
-        json!({ "content": [{ "type": "image", "data": "" }] }),
     ] {
-        let offers = read(&result).offers();
-        assert!(!offers.is_empty(), "{result}");
-        for offer in offers {
-            assert_eq!(offer.assertion.broken(&result), None);
-        }
+        let [offer] = &read(&result).offers()[..] else {
+            panic!("no offer");
+        };
+        assert_eq!(offer.assertion.broken(&result), None);
     }
-
-    let offers = read(&text(&large.to_string())).offers();
-    assert_eq!(offers[0].label, "is not empty: rows has an item");
 }

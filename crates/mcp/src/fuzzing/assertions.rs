@@ -15,7 +15,7 @@ pub fn assertions(bytes: &[u8]) {
     let input = String::from_utf8_lossy(bytes);
     let (path, text) = input.split_once('\n').unwrap_or((&input, ""));
     let result = json!({ "content": [{ "type": "text", "text": text }] });
-    let offers = CallResult::new("tool", false, &result).offers();
+    let offers = CallResult::new("tool", &[], &result).offers();
     assert!(offers.len() <= 2, "{offers:?}");
 
     let Ok(path) = path.parse::<JsonPath>() else {

@@ -39,7 +39,7 @@ impl Sequence {
             return Ok(());
         };
         let has_assertion = has_assertion(&call.expect);
-        let kept = CallResult::new(&call.name, has_assertion, result);
+        let kept = CallResult::new(&call.name, &call.expect.assertions, result);
 
         let (id, step) = (CheckId::CallExpected, Step::ToolsCall);
         // Capture first, even if the result is wrong. Cleanup calls need these values to delete
@@ -47,7 +47,7 @@ impl Sequence {
         let missing = self.capture_values(result);
 
         if self.fails_on_error_result
-            && let Some(error) = kept.error()
+            && let Some(error) = kept.plain_error()
         {
             let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
             return Err(Fault::new(Reason::ToolError, CheckId::CallIsError, detail));

@@ -1,7 +1,7 @@
 //! Decides from the probes of all agents whether a monitor's tools keep returning errors.
 
 use incident::Ms;
-use model::internal::{ErrorResult, MAX_ERROR_RESULTS, has_assertion};
+use model::internal::{ErrorResult, MAX_ERROR_RESULTS};
 use model::monitor::CallSpec;
 use serde::{Deserialize, Serialize};
 
@@ -87,7 +87,7 @@ impl ResultHistory {
 
     /// Applies the monitor's calls. `is_edited` means that its probes differ from the earlier ones.
     pub fn handle_calls(&mut self, calls: &[CallSpec], is_edited: bool) {
-        if is_edited || calls.iter().all(|call| has_assertion(&call.expect)) {
+        if is_edited || calls.is_empty() {
             self.handle_edit();
         }
     }
