@@ -126,13 +126,17 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
         NEW_ASSERTIONS.declare(form, &[], &mut remaining);
     }
     if !called.is_empty() || !stored.is_empty() {
+        // A monitor's first call pages for errors, unless the person clears the box.
+        if stored.is_empty() && !form.values.has(SHOWS_FAILS_ON_ERRORS) {
+            form.values.set(FAILS_ON_ERRORS, "true");
+        }
         declare_error_results(form);
     }
 }
 
 fn declare_error_results(form: &mut Form<'_>) {
     let check = Input::Checks(options([("true", "Page me for them")]));
-    let hint = "Otherwise they only warn, and only for a call without an assertion.";
+    let hint = "Otherwise they only warn.";
     form.row([field(
         FAILS_ON_ERRORS,
         "Results that read like errors",
