@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use contract::{Surface, ToolListError};
 use mcp::Listing;
+use mcp::internal::{ListWait, names_hash};
 use rpc::internal::v1;
 use rpc::limits;
 use tokio::sync::Semaphore;
@@ -39,6 +40,7 @@ pub(crate) enum ListChange {
 pub(crate) struct CanonicalList {
     fingerprint: Vec<u8>,
     tools: u32,
+    names: u64,
     compressed: Vec<u8>,
 }
 
@@ -94,17 +96,19 @@ fn approximate_bytes(listing: &Listing) -> usize {
 }
 
 fn canonicalize(listing: &Listing) -> Result<CanonicalList, ToolListError> {
-    let surface = match listing {
-        Listing::TooLarge => return Err(ToolListError::TooLarge),
-        Listing::Whole {
-            tools,
-            instructions,
-        } => Surface::new(tools, instructions.as_deref())?,
+    let Listing::Whole {
+        tools,
+        instructions,
+    } = listing
+    else {
+        return Err(ToolListError::TooLarge);
     };
+    let surface = Surface::new(tools, instructions.as_deref())?;
     Ok(CanonicalList {
         // A surface's fingerprint is always a valid digest.
         fingerprint: contract::digest_of(surface.fingerprint()).unwrap_or_default(),
         tools: u32::try_from(surface.tools().len()).unwrap_or(u32::MAX),
+        names: names_hash(tools),
         compressed: surface.pack(),
     })
 }
@@ -114,6 +118,7 @@ fn canonicalize(listing: &Listing) -> Result<CanonicalList, ToolListError> {
 struct MonitorState {
     /// The keyed hash of the most recent raw list.
     raw_hash: Option<u64>,
+    list_wait: ListWait,
     seen: LastList,
     /// When the list was last reported on the current stream.
     reported_at: Option<Instant>,
@@ -171,6 +176,15 @@ impl ToolLists {
         }
     }
 
+    /// Returns when a monitor's next probe waits for the server to replace its tool list.
+    pub(crate) fn list_wait(&self, monitor: &str) -> ListWait {
+        let state = self
+            .monitors
+            .get(monitor)
+            .filter(|state| state.raw_hash.is_some());
+        state.map_or(ListWait::Always, |state| state.list_wait)
+    }
+
     /// Records the result of a comparison and returns the records to upload. `seen` identifies the
     /// monitor, the time and the server.
     pub(crate) fn handle_compared(
@@ -191,6 +205,7 @@ impl ToolLists {
             }
             ListChange::Changed(raw_hash, Ok(canonical)) => {
                 state.raw_hash = Some(raw_hash);
+                state.list_wait = ListWait::Unless(canonical.names);
                 seen.fingerprint = canonical.fingerprint;
                 seen.tools = canonical.tools;
                 seen.is_sendable = canonical.compressed.len() <= limits::MAX_SURFACE_BYTES;
@@ -198,6 +213,7 @@ impl ToolLists {
             }
             ListChange::Changed(raw_hash, Err(unfit)) => {
                 state.raw_hash = Some(raw_hash);
+                state.list_wait = ListWait::Never;
                 unfit.as_str().clone_into(&mut seen.unfit);
             }
         }

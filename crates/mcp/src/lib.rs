@@ -57,11 +57,13 @@ pub mod internal {
     pub use crate::call_result::{CallResult, PlainError, take_call_results};
     pub use crate::findings::{exempt_legacy_clients, unchecked_tools, untimed};
     pub use crate::json_text::JsonText;
+    pub use crate::listing::names_hash;
     pub use crate::negotiate::LISTS_BOTH_ERAS;
     pub use crate::quota::{Quota, QuotaLog, stated_quota};
     pub use crate::request::WIDGET_TYPE;
     pub use crate::sequence::depth::Depth;
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
+    pub use crate::sequence::list_changes::ListWait;
     pub use crate::sequence::options::PlanOptions;
     pub use crate::sequence::reads::Read;
     pub use crate::sequence::start::{challenge_request, with_depth};

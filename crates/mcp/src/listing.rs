@@ -3,6 +3,8 @@
 //! This only happens if the plan requests it. Parsed JSON uses several times more memory than its
 //! text, and an agent runs many probes at once.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use serde_json::Value;
 
 use crate::limits::{MAX_BODY_BYTES, MAX_TOOLS};
@@ -21,6 +23,16 @@ pub enum Listing {
     /// The list was discarded because all pages together exceed the limit on bytes, JSON values or
     /// tools.
     TooLarge,
+}
+
+/// Hashes the names of tools, whatever their order is.
+#[must_use]
+pub fn names_hash(tools: &[Value]) -> u64 {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let hashes = tools
+        .iter()
+        .map(|tool| hasher.hash_one(tool["name"].as_str()));
+    hashes.fold(0, u64::wrapping_add)
 }
 
 /// Builds a [`Listing`] page by page.
@@ -55,6 +67,19 @@ impl Collector {
             }
             self.tools.push(tool.clone());
         }
+    }
+
+    /// Returns the [`names_hash`] of the tools so far, or `None` if there are too many.
+    pub(crate) fn names_hash(&self) -> Option<u64> {
+        (!self.is_too_large).then(|| names_hash(&self.tools))
+    }
+
+    /// Discards the pages, and keeps the instructions.
+    pub(crate) fn discard_tools(&mut self) {
+        *self = Self {
+            instructions: self.instructions.take(),
+            ..Self::default()
+        };
     }
 
     /// Returns the finished listing and resets the collector.

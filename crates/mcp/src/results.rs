@@ -50,6 +50,8 @@ pub(crate) struct Announced {
     pub(crate) tools: bool,
     pub(crate) resources: bool,
     pub(crate) prompts: bool,
+    /// Whether the server notifies clients when its tool list changes.
+    pub(crate) tool_changes: bool,
 }
 
 impl Announced {
@@ -68,6 +70,7 @@ impl Announced {
             tools: has("tools"),
             resources: has("resources"),
             prompts: has("prompts"),
+            tool_changes: capabilities["tools"]["listChanged"] == true,
         })
     }
 }

@@ -16,6 +16,7 @@ mod handshake;
 mod http_sse;
 mod identity;
 mod input;
+pub(crate) mod list_changes;
 mod listener;
 mod missing_tool;
 pub(crate) mod options;
@@ -85,6 +86,7 @@ pub struct Sequence {
     announced: Announced,
     tools: Tools,
     /// The resource, template or prompt list that is being read.
+    list_changes: list_changes::ListChanges,
     items: Items,
     next_call: usize,
     /// Indexes into `plan.calls` of the calls made so far, in order.
@@ -123,6 +125,8 @@ impl Sequence {
     pub fn poll_timeout(&self) -> Option<Instant> {
         if let Some(pause) = &self.teardown.pause {
             return Some(pause.end);
+        } else if let Some(end) = self.list_wait_end() {
+            return Some(end);
         }
 
         let running = self.running.as_ref()?;
@@ -134,7 +138,7 @@ impl Sequence {
     /// Returns `true` if the probe has finished. Commands may still be queued.
     #[must_use]
     pub const fn is_done(&self) -> bool {
-        self.running.is_none() && self.teardown.pause.is_none()
+        self.running.is_none() && self.teardown.pause.is_none() && !self.list_changes.is_waiting()
     }
 
     /// Returns the findings so far, so that the driver can add the results of its own checks.

@@ -156,7 +156,10 @@ impl Core {
         let check = self.memory.era_checks.plan(&item, is_confirmation);
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
         job.plan.keep_listing |= check.due.is_some();
-        let extras = self.extras(&item, is_confirmation);
+        let mut extras = self.extras(&item, is_confirmation);
+        if tracks_list {
+            extras.options.list_wait = self.memory.tool_lists.list_wait(&item.monitor);
+        }
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {
             let started = now();

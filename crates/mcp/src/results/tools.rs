@@ -63,6 +63,11 @@ impl Tools {
         }
     }
 
+    /// Discards the pages, so that the list can be read again.
+    pub(crate) fn restart(&mut self) {
+        *self = Self::new(std::mem::take(&mut self.wanted), self.seeks_read_only);
+    }
+
     /// Returns the definition of a tool that will be called, if it was listed.
     pub(crate) fn definition(&self, name: &str) -> Option<&Definition> {
         self.definitions.get(name)

@@ -24,6 +24,9 @@ impl Sequence {
             return;
         }
         self.deferred_failure = None;
+        if self.cancel_list_wait(now) {
+            return;
+        }
         let is_opening_session = self.is_opening_session();
         if let Some(running) = self.running.as_mut().filter(|_| is_opening_session) {
             running.deadline = running.deadline.min(until);

@@ -34,6 +34,7 @@ impl Sequence {
             self.server_request(&id.parse(), &method);
         }
         for notification in output.notifications {
+            self.note_list_change(&notification.method);
             if self.handle_notification(&notification, now) {
                 return;
             }

@@ -74,6 +74,7 @@ impl Sequence {
         if let Some(stream) = self.stream.as_mut() {
             stream.reader.reset_counts();
         }
+        self.list_changes.is_announced &= step != Step::ToolsList;
         let deadline = self.step_deadline(step, now);
         let call = self.plan.calls.get(self.next_call);
         let call = call.filter(|_| step == Step::ToolsCall);
@@ -183,6 +184,8 @@ impl Sequence {
         if self.teardown.is_cleaning_up {
             // The probe has failed, so only the remaining cleanup calls run.
             return self.clean_up(now);
+        } else if step == Step::ToolsList && self.settle_tool_list(now) {
+            return;
         }
         let next = match step {
             Step::Stream => Some(Step::Initialize),
@@ -276,6 +279,7 @@ impl Sequence {
             tools,
             resources,
             prompts,
+            ..
         } = self.announced;
         match step {
             _ if self.next_read(step).is_some() => true,

@@ -201,7 +201,7 @@ impl Sequence {
             match message {
                 Message::Request { id, method } => self.server_request(&id, &method),
                 Message::Response(response) => self.handle_listener_response(response, now),
-                Message::Notification { .. } => {}
+                Message::Notification { method, .. } => self.note_list_change(&method),
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use model::MonitorDefinition;
 
+use super::list_changes::ListWait;
 use super::reads::Read;
 use crate::additions::Addition;
 
@@ -16,6 +17,8 @@ pub struct PlanOptions {
     pub unrepeatable_tools: Vec<String>,
     /// What real applications would add to the requests.
     pub additions: Vec<&'static Addition>,
+    /// When to wait for a change of the tool list.
+    pub list_wait: ListWait,
 }
 
 impl PlanOptions {
@@ -25,6 +28,7 @@ impl PlanOptions {
         fails_on_error_result: false,
         unrepeatable_tools: Vec::new(),
         additions: Vec::new(),
+        list_wait: ListWait::Never,
     };
 
     /// Returns the options of a monitor's probes.
@@ -37,6 +41,7 @@ impl PlanOptions {
             fails_on_error_result: options.fail_on_error_result,
             unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
             additions: Vec::new(),
+            list_wait: ListWait::Never,
         }
     }
 }

@@ -147,13 +147,7 @@ impl Sequence {
                 if let Some(cursor) = next {
                     return Ok(Next::Page(cursor));
                 }
-                // A server that returns an empty list did not need to announce the capability.
-                let announced = self.announced.tools;
-                let works = announced || self.tools.count > 0;
-                results::capability(step, announced, works, &mut self.findings);
-                self.check_expected_tools();
-                self.findings.tools = u32::try_from(self.tools.count).ok();
-                self.finish_tool_list();
+                self.list_changes.is_unchecked = true;
                 return Ok(Next::Done(Some(self.tools.summary())));
             }
             Step::ResourcesList => return self.read_items(ListKind::Resources, result),
@@ -188,6 +182,19 @@ impl Sequence {
             | Step::Close => {}
         }
         Ok(Next::Done(None))
+    }
+
+    /// Checks the tool list that the probe has ended up with.
+    pub(super) fn check_tool_list(&mut self) {
+        self.list_changes.is_unchecked = false;
+
+        // A server that returns an empty list did not need to announce the capability.
+        let announced = self.announced.tools;
+        let works = announced || self.tools.count > 0;
+        results::capability(Step::ToolsList, announced, works, &mut self.findings);
+        self.check_expected_tools();
+        self.findings.tools = u32::try_from(self.tools.count).ok();
+        self.finish_tool_list();
     }
 
     fn read_initialize(&mut self, result: &Value) -> Result<(), Fault> {

@@ -9,6 +9,7 @@ use model::{Era, EraPolicy, Revision, Step, Transport};
 use serde_json::Map;
 
 use super::depth::Depth;
+use super::list_changes::ListChanges;
 use super::options::PlanOptions;
 use super::{Detection, Sequence, affinity, flow, listener, teardown, widgets};
 use crate::exchange::Request;
@@ -111,6 +112,7 @@ impl Sequence {
             has_retried_handshake: false,
             announced: Announced::default(),
             tools,
+            list_changes: ListChanges::new(options.list_wait),
             items: Items::default(),
             next_call: 0,
             called: Vec::new(),

@@ -17,6 +17,7 @@ mod http_sse;
 mod identity;
 mod input;
 mod latency;
+mod list_changes;
 mod listener;
 mod optional;
 mod origins;
@@ -182,9 +183,18 @@ fn call_plan() -> Plan {
     clippy::disallowed_methods,
     reason = "any instant works as the start time"
 )]
-fn run(plan: Plan, mut server: impl FnMut(&Request) -> Action) -> Run {
-    let mut now = Instant::now();
-    let mut sequence = Sequence::new(plan, now);
+fn run(plan: Plan, server: impl FnMut(&Request) -> Action) -> Run {
+    let now = Instant::now();
+    run_sequence(Sequence::new(plan, now), now, server, |_, _, _| false)
+}
+
+/// Like [`run`]. `idle` gets the open stream whenever the probe waits, and returns whether it has acted.
+fn run_sequence(
+    mut sequence: Sequence,
+    mut now: Instant,
+    mut server: impl FnMut(&Request) -> Action,
+    mut idle: impl FnMut(&mut Sequence, ExchangeId, &mut Instant) -> bool,
+) -> Run {
     let mut requests = Vec::new();
     let mut stream = None;
     let (mut blocked, mut sent_before_abort) = (None, None);
@@ -210,6 +220,7 @@ fn run(plan: Plan, mut server: impl FnMut(&Request) -> Action) -> Run {
                 }
             }
             Some(Command::Release(_) | Command::Abort(_)) => {}
+            None if stream.is_some_and(|stream| idle(&mut sequence, stream, &mut now)) => {}
             None => match sequence.poll_timeout() {
                 None => {
                     let (findings, outcome) = sequence.finish();
@@ -221,7 +232,7 @@ fn run(plan: Plan, mut server: impl FnMut(&Request) -> Action) -> Run {
                     };
                 }
                 Some(deadline) => {
-                    now = deadline;
+                    now = now.max(deadline);
                     sequence.handle_timeout(now);
                 }
             },

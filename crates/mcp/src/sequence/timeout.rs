@@ -11,7 +11,7 @@ use crate::reply::Fault;
 impl Sequence {
     /// Handles the expiry of the deadline returned by [`Self::poll_timeout`].
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.finish_pause(now) || self.finish_idle_wait(now) {
+        if self.finish_pause(now) || self.finish_list_wait(now) || self.finish_idle_wait(now) {
             return;
         }
         if self.resume_is_due(now) {
