@@ -16,18 +16,21 @@ use model::{Outcome, Report, Severity, Step, Transport};
 
 use unicode_width::UnicodeWidthStr as _;
 
+pub(crate) use advice::Circumstances;
+
 use crate::style::{Canvas, Tone};
 use crate::wrap::wrap;
 
 /// Renders a report. The text ends with a newline.
 pub(crate) fn render(report: &Report, canvas: Canvas) -> String {
-    render_reviewed(report, None, canvas)
+    render_reviewed(report, None, &Circumstances::default(), canvas)
 }
 
-/// Like [`render`], with the review of the report's tool list.
+/// Like [`render`], with the review of the report's tool list and with what the probe was given.
 pub(crate) fn render_reviewed(
     report: &Report,
     review: Option<&ToolReview>,
+    given: &Circumstances,
     canvas: Canvas,
 ) -> String {
     let mut out = header(report, canvas);
@@ -51,7 +54,7 @@ pub(crate) fn render_reviewed(
         &clients_line(report, review),
         canvas,
     ));
-    out.push_str(&conclusion(report, canvas));
+    out.push_str(&conclusion(report, given, canvas));
     out
 }
 
@@ -188,7 +191,7 @@ fn flagged(severity: Severity, id: &str, detail: &str, source: &str, canvas: Can
     })
 }
 
-fn conclusion(report: &Report, canvas: Canvas) -> String {
+fn conclusion(report: &Report, given: &Circumstances, canvas: Canvas) -> String {
     let (mark, tone) = match &report.outcome {
         Outcome::Ok => (canvas.pick("\u{2714}", "ok"), Tone::Good),
         Outcome::Degraded { .. } => (canvas.pick("\u{26a0}", "!"), Tone::Warn),
@@ -220,7 +223,7 @@ fn conclusion(report: &Report, canvas: Canvas) -> String {
     if let Some(reason) = advised {
         let advice = match report.failed_step() {
             Some(it) if login::is_failure(it.step, reason) => login::NEXT_STEP.to_owned(),
-            Some(_) | None => advice::next_step(reason, report),
+            Some(_) | None => advice::next_step(reason, report, given),
         };
         out.push_str(&hanging("   next: ", &advice, canvas));
     }

@@ -61,6 +61,8 @@ pub struct Readings {
     pub results: CallResults,
     /// The tools whose results a limit of the prober kept from being checked.
     pub unchecked_tools: Vec<String>,
+    /// Where the redirect that failed the probe leads, without the query and without secrets.
+    pub redirect: Option<url::Url>,
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -150,7 +152,6 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let raw = take_failing_response(&mut findings);
     let readings = Readings {
         quota: stated_quota(&findings),
-        clients: None,
         is_own_limit: raw.as_ref().is_some_and(|raw| raw.is_own_limit),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
@@ -163,6 +164,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
             &probed.header_values,
             &arguments,
         ),
+        ..Readings::default()
     };
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
@@ -223,7 +225,7 @@ fn own_us(elapsed: Duration, total_us: u64) -> u64 {
 fn finish(
     mut survey: Survey,
     raw: Option<&RawResponse>,
-    readings: Readings,
+    mut readings: Readings,
     mut secrets: Vec<String>,
     sent: impl FnOnce() -> Sent,
 ) -> Surveyed {
@@ -257,6 +259,8 @@ fn finish(
             let scrubber = Scrubber::new(&secrets).with_values(&sent);
             errors(report).for_each(|text| scrubber.scrub(text));
             captured = raw.map(|raw| response::capture(raw, &scrubber));
+            readings.redirect =
+                raw.and_then(|raw| response::redirect(raw, report.url.as_url(), &scrubber));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use mcp::internal::RawResponse;
 use model::internal::response::{self, Captured, MAX_BODY_BYTES, SHORTENED};
+use url::Url;
 
 use crate::redact::Scrubber;
 
@@ -41,6 +42,15 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
     captured.body = body;
     (captured.excerpt, _) = scrubbed(&response::words(&text), 2 * MARGIN, scrubber);
     captured.bounded()
+}
+
+/// Returns the URL in a response's `Location`, without its query. `base` is the URL of the request.
+pub(crate) fn redirect(raw: &RawResponse, base: &Url, scrubber: &Scrubber<'_>) -> Option<Url> {
+    let location = raw.headers.get(http::header::LOCATION)?.to_str().ok()?;
+    let url = base.join(location).ok()?;
+    let plain = format!("{}{}", url.origin().ascii_serialization(), url.path());
+    let (redacted, is_cut) = scrubbed(&plain, MARGIN, scrubber);
+    if is_cut { None } else { redacted.parse().ok() }
 }
 
 /// Redacts the first `max` bytes of a text. Also returns whether the text was longer.

@@ -42,6 +42,7 @@ use session::Session;
 use setup::{definition, dialer};
 pub(crate) use spec::{Trial, try_monitor};
 
+use crate::human::Circumstances;
 use crate::output::{self, Document, Format, Probed, ReportFile, Run, SaveError};
 use crate::results::{Shown, ToolDetails};
 use crate::style::{self, Canvas};
@@ -167,6 +168,17 @@ async fn measure_locally(args: &Args, prober: Prober) -> Result<Run, Error> {
     };
     session.progress.clear();
     document.tool_review = baseline.lock().review_of(&document.report);
+    document.circumstances = Circumstances {
+        redirect: document.circumstances.redirect.take(),
+        has_credential: session.prober.job.plan.has_credential
+            || session.prober.job.authorizer.is_some(),
+        has_issuer: args.credential.names_issuer(),
+        has_resolver: !args.resolver.is_empty(),
+        has_ca_file: !args.ca_file.is_empty(),
+        has_era: args.era != model::EraPolicy::Auto,
+        lists_tools: args.list_tools,
+        shows_result: args.show_result,
+    };
     Ok(Run {
         document,
         code,
@@ -319,6 +331,7 @@ impl Prober {
         document.tools = tools;
         document.widgets = widgets;
         document.has_unchecked_widgets = has_unchecked_widgets;
+        document.circumstances.redirect = readings.redirect;
         document
     }
 

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Location;
+use crate::human::Circumstances;
 use crate::results::{End, LoadSummary, RepeatSummary, ToolDetails, WaitSummary};
 
 /// The output of `parallax probe --output json`: the report of one probe, plus a summary if several
@@ -31,6 +32,8 @@ pub(crate) struct Document {
     /// Whether the tools name widgets, but `--widgets` was not given.
     #[serde(skip)]
     pub(crate) has_unchecked_widgets: bool,
+    #[serde(skip)]
+    pub(crate) circumstances: Circumstances,
     /// Summary of `--wait`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<WaitSummary>,
@@ -52,6 +55,7 @@ impl Document {
             tools: ToolDetails::default(),
             widgets: None,
             has_unchecked_widgets: false,
+            circumstances: Circumstances::default(),
             wait: None,
             repeat: None,
             load: None,

@@ -16,7 +16,12 @@ const MAX_ROWS: usize = 8;
 /// Renders a run. The text ends with a newline.
 pub(super) fn render(run: &Run, canvas: Canvas) -> String {
     let document = &run.document;
-    let mut out = human::render_reviewed(&document.report, document.tool_review.as_ref(), canvas);
+    let mut out = human::render_reviewed(
+        &document.report,
+        document.tool_review.as_ref(),
+        &document.circumstances,
+        canvas,
+    );
     if let Some(variable) = ignored_proxy_variable(&document.report) {
         let hint = format!(
             "{variable} is set, but the probe ignored it. If only the proxy leads out, add --proxy env"

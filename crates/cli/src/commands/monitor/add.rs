@@ -107,7 +107,12 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
         review(&trial.report, &id, &mut spec)?;
         let canvas = Canvas::for_stdout(When::Auto);
         if trial.tools.suggestions.is_some() || spec.calls.len() == 1 {
-            advice = human::next_command::for_monitor(&trial.tools, &id, canvas);
+            advice = human::next_command::for_monitor(
+                &trial.tools,
+                &id,
+                spec.options.fail_on_error_result,
+                canvas,
+            );
         }
     }
 

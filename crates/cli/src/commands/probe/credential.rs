@@ -138,6 +138,11 @@ impl CredentialError {
 }
 
 impl Options {
+    /// Returns whether the user has chosen the authorization server.
+    pub(crate) const fn names_issuer(&self) -> bool {
+        self.issuer.is_some() || self.token_url.is_some()
+    }
+
     /// Returns whether the options name a client, a token file or a certificate.
     pub(crate) const fn is_given(&self) -> bool {
         self.client_id.is_some() || self.token_set.is_some() || self.client_cert.is_some()
