@@ -68,7 +68,9 @@ fn a_plain_outage() {
 
 #[test]
 fn a_lockout() {
-    check_one_duration(Target::LockedOut(403), |_| Vec::new());
+    for fault in [Target::LockedOut(403), Target::MISDIRECTED] {
+        check_one_duration(fault, |_| Vec::new());
+    }
 }
 
 #[test]
