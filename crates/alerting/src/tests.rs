@@ -90,6 +90,7 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
             overdue: None,
             unserved_since: None,
             has_lost_route: false,
+            is_unreachable_loopback: false,
         }));
         let facts = Monitors(monitors, now);
         let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))
@@ -213,4 +214,39 @@ fn page_about_a_monitor_with_only_outdated_agents_says_to_upgrade_them() {
     let text = format!("{:?}", record.render(|_| true));
     assert!(text.contains("upgrade the agent us"), "{text}");
     assert!(!text.contains("add one"), "{text}");
+}
+
+#[test]
+fn a_loopback_monitor_that_no_agent_was_ever_allowed_to_reach_only_warns() {
+    for (is_unreachable_loopback, severity) in [(true, "warning"), (false, "critical")] {
+        let mut tracker = Tracker::default();
+        for minute in 0..=10 {
+            let mut findings = Findings::default();
+            // The agent stops after 7 minutes, and the coordinator then no longer sees the block.
+            let is_live = minute < 7;
+            findings.sights.push(Sight {
+                name: "docs".into(),
+                has_live_agent: is_live,
+                has_reporting_agent: is_live,
+                overdue: Some(MINUTE),
+                unserved_since: None,
+                has_lost_route: false,
+                is_unreachable_loopback: is_unreachable_loopback && is_live,
+            });
+            let facts = Monitors(&["docs"], START + minute * MINUTE);
+            let scan = std::pin::pin!(tracker.handle_scan(&facts, findings));
+            assert_eq!(
+                scan.poll(&mut Context::from_waker(Waker::noop())),
+                Poll::Ready(Ok(()))
+            );
+        }
+
+        let severities = Vec::from_iter(
+            tracker
+                .engine
+                .records()
+                .map(|record| record.header.severity.to_string()),
+        );
+        assert_eq!(severities, [severity]);
+    }
 }

@@ -46,6 +46,8 @@ pub struct Sight {
     pub unserved_since: Option<Ms>,
     /// The result of [`has_lost_route`](verdict::internal::has_lost_route).
     pub has_lost_route: bool,
+    /// Whether its URL names each agent's own host, which no agent has ever been allowed to reach.
+    pub is_unreachable_loopback: bool,
 }
 
 /// Why a monitor has no evidence.
@@ -110,6 +112,22 @@ fn lost_route_condition(gap: &Gap) -> Condition {
     condition
 }
 
+/// Returns the problem of a monitor that cannot have lost sight of a server, because it never had it.
+fn loopback_condition(gap: &Gap) -> Condition {
+    let headline = "has an address that means each agent's own host, so no agent probes it";
+    let summary =
+        "Its server is not watched. Give it a URL that the agents can reach, or delete it";
+    Condition {
+        group: Group::Lasting("loopback".to_owned()),
+        ..warning(
+            "no_usable_evidence",
+            headline.to_owned(),
+            summary.to_owned(),
+            gap.since,
+        )
+    }
+}
+
 /// Returns the one problem that the mesh's owners get for the gaps of all monitors.
 fn mesh_condition(gap: &Gap) -> Condition {
     let title = if gap.is_coordinator_cut {
@@ -146,6 +164,9 @@ pub(crate) struct Gap {
     /// restart does not change the title.
     #[serde(default)]
     is_coordinator_cut: bool,
+    /// See [`Sight::is_unreachable_loopback`]. It is stored because only live agents show it.
+    #[serde(default)]
+    is_unreachable_loopback: bool,
 }
 
 impl Gap {
@@ -229,6 +250,8 @@ impl Tracker {
             }
             let signal = if sight.has_lost_route && obstacle == Obstacle::UnusableResults {
                 Signal::Failing(lost_route_condition(&gap))
+            } else if is_due && gap.is_unreachable_loopback {
+                Signal::Failing(loopback_condition(&gap))
             } else if is_due {
                 let advice = facts.upgrade_advice(&sight.name);
                 Signal::Failing(obstacle.condition(&gap, advice.as_deref()))
@@ -283,11 +306,13 @@ impl Tracker {
             head_start: 0,
             return_waited: None,
             is_coordinator_cut: findings.is_coordinator_cut,
+            is_unreachable_loopback: sight.is_unreachable_loopback,
         };
         if let Some(known) = self.graces.gaps.get(&*sight.name) {
             gap.since = known.since.min(now);
             gap.head_start = known.head_start;
             gap.return_waited = known.return_waited;
+            gap.is_unreachable_loopback |= known.is_unreachable_loopback;
             // A shorter interval must not turn the wait that the longer one allowed into a page.
             let allowed = known.probe_time.saturating_sub(probe_time);
             gap.lasted = (known.lasted.saturating_sub(allowed) + elapsed).min(DELAY + probe_time);

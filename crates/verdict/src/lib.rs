@@ -63,7 +63,9 @@ pub mod internal {
         finding_list, network_findings, rollout, slow_probes, stop_address_checks,
         usual_round_trips,
     };
-    pub use crate::evaluator::overdue::{has_lost_route, overdue_evidence, unserved_since};
+    pub use crate::evaluator::overdue::{
+        has_lost_route, overdue_evidence, unserved_since, was_never_allowed,
+    };
     pub use crate::evaluator::probe_result::{
         ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
     };

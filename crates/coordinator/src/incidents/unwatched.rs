@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::{Incidents, Sources};
 use crate::control::voters::live_voters;
+use crate::monitors::warnings::addresses::is_loopback;
 
 /// How long a list is used. Making one reads every monitor.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -82,6 +83,8 @@ impl Unwatched {
                     overdue,
                     unserved_since: row.summary.unserved_since,
                     has_lost_route: row.summary.has_lost_route,
+                    is_unreachable_loopback: row.summary.was_never_allowed
+                        && row.monitor.url.parse().is_ok_and(|url| is_loopback(&url)),
                 });
             }
         }

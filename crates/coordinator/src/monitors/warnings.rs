@@ -1,6 +1,7 @@
 //! Checks a monitor's policy, and warns about requirements that the current agents cannot meet.
 //! These are warnings and not errors, because more agents can be added later.
 
+pub(crate) mod addresses;
 pub(crate) mod agents;
 pub(crate) mod selection;
 

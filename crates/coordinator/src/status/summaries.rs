@@ -53,6 +53,9 @@ pub(crate) struct Summary {
     /// See [`verdict::internal::is_recovering`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_recovering: bool,
+    /// See [`verdict::internal::was_never_allowed`]. Replicas up to release 0.8.0 do not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) was_never_allowed: bool,
     /// Number of independent agents among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -96,6 +99,7 @@ impl Summary {
             has_lost_route: false,
             may_have_relapsed: false,
             is_recovering: false,
+            was_never_allowed: false,
             independent: 0,
             quorum: 0,
             is_drifting: false,

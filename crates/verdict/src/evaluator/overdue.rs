@@ -53,3 +53,9 @@ pub fn has_lost_route(evaluator: &Evaluator) -> bool {
     let lost = ballots.set_of(|index| ballots[index].route_lost().is_some_and(is_lasting_and_new));
     lost & !evaluator.witnesses.last_faulty() != 0
 }
+
+/// Returns whether the agents' address policies have blocked every probe that the monitor has had.
+#[must_use]
+pub fn was_never_allowed(evaluator: &Evaluator) -> bool {
+    evaluator.memory.block.was_never_allowed()
+}

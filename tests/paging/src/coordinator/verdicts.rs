@@ -287,6 +287,7 @@ impl Verdicts {
             overdue: overdue_evidence(evaluator),
             unserved_since: unserved_since(evaluator),
             has_lost_route: has_lost_route(evaluator),
+            is_unreachable_loopback: false,
         })
     }
 

@@ -169,6 +169,7 @@ fn no_agent(findings: &mut Findings, _: i64, _: u64) {
         overdue: None,
         unserved_since: None,
         has_lost_route: false,
+        is_unreachable_loopback: false,
     });
 }
 

@@ -1,16 +1,14 @@
 //! Warns about assigned agents that cannot probe a monitor's target or test their own network.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use api_types::internal::HostFault;
-use dial::{AddressPolicy, Allow, Origin};
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::Fault;
 use model::{Monitor, MonitorSpec, Outcome, Reason};
-use url::Host;
 use verdict::Witness;
 
+use super::addresses::{blocked, is_loopback};
 use super::{Kind, Warning, address_blocked, list, unwatched};
 use crate::fleet::connections::Fleet;
 use crate::fleet::reports::AgentSettings;
@@ -182,9 +180,14 @@ impl Watcher {
         };
         let allow = self.settings.allow.as_deref();
         if let Some((problem, network)) = allow.and_then(|allow| blocked(spec, allow)) {
-            return Some(format!(
-                "{problem}; restart {program} with `--allow {network}`{file}"
-            ));
+            let fix = format!("restart {program} with `--allow {network}`{file}");
+            return Some(if is_loopback(spec.url.as_url()) && !self.is_local {
+                format!(
+                    "{problem}; this address means each agent's own host, so use the server's public URL or, if it runs on that host, {fix}"
+                )
+            } else {
+                format!("{problem}; {fix}")
+            });
         }
 
         let (reason, detail) = self.inconclusive()?;
@@ -278,51 +281,6 @@ impl Watcher {
     }
 }
 
-/// Returns why an agent with the list `allow` may not connect to the target, and the value of
-/// `--allow` that permits it. Only a probe can show this for most host names.
-fn blocked(spec: &MonitorSpec, allow: &[Allow]) -> Option<(String, String)> {
-    if !spec.connect_to.is_empty() {
-        return None;
-    }
-    let host = spec.url.as_url().host()?;
-    let addresses = known_addresses(&host);
-    let (policy, port) = (AddressPolicy::new(allow.to_vec()), spec.url.port());
-    if addresses.iter().any(|ip| policy.allows(*ip, port)) {
-        return None;
-    }
-    let networks = list(addresses.iter().map(IpAddr::to_string)).replace(' ', "");
-    let first = addresses.first();
-    if let Some(range) = first.and_then(|ip| policy.admit(*ip, port, Origin::Remote).err()) {
-        return Some((format!("{host} is blocked: {range}"), networks));
-    }
-    let is_unlisted = first.is_some() || allow.is_empty();
-    (is_unlisted && !spec.url.is_https()).then(|| {
-        let problem = "plain http is blocked for addresses that are not allowed; use https, or \
-                       allow the server's address";
-        let network = first.map_or_else(|| "ADDRESS".to_owned(), |_| networks);
-        (problem.to_owned(), network)
-    })
-}
-
-/// Returns the addresses that a host has without a DNS query.
-fn known_addresses(host: &Host<&str>) -> Vec<IpAddr> {
-    let (v4, v6) = (Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into());
-    match host {
-        // The dialer connects to loopback instead of an unspecified address.
-        Host::Ipv4(ip) if ip.is_unspecified() => vec![v4],
-        Host::Ipv6(ip) if ip.is_unspecified() => vec![v6],
-        Host::Ipv4(ip) => vec![IpAddr::V4(*ip)],
-        Host::Ipv6(ip) => vec![ip.to_canonical()],
-        // RFC 6761, section 6.3.
-        Host::Domain(name)
-            if name.trim_end_matches('.').rsplit('.').next() == Some("localhost") =>
-        {
-            vec![v4, v6]
-        }
-        Host::Domain(_) => Vec::new(),
-    }
-}
-
 /// Returns a warning if the target needs `--allow`, and an agent that does not report its list has
 /// not probed it yet.
 fn unknown_allow_list(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
@@ -390,6 +348,8 @@ fn canary_warning(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> O
 
 #[cfg(test)]
 mod tests {
+    use dial::Allow;
+
     use super::*;
 
     fn spec(url: &str) -> MonitorSpec {

@@ -6,7 +6,7 @@ use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
 use verdict::internal::{
     finding_list, has_lost_route, is_recovering, may_have_relapsed, overdue_evidence,
-    unserved_since,
+    unserved_since, was_never_allowed,
 };
 
 use super::tool_latency::ToolBaselines;
@@ -33,6 +33,7 @@ impl State {
             has_lost_route: has_lost_route(evaluator),
             may_have_relapsed: may_have_relapsed(evaluator),
             is_recovering: is_recovering(evaluator),
+            was_never_allowed: was_never_allowed(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

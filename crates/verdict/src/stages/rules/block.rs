@@ -80,6 +80,15 @@ impl TotalBlock {
         run.is_proven.then_some(run.rule)
     }
 
+    /// Returns whether agents are forbidden to connect, and none has ever been allowed to.
+    pub(crate) fn was_never_allowed(&self) -> bool {
+        !self.was_allowed
+            && self
+                .run
+                .as_ref()
+                .is_some_and(|run| run.rule == RuleId::BlockedAddress)
+    }
+
     /// Returns whether the block may be stopping every client.
     pub(crate) fn is_suspected(&self) -> bool {
         self.rule().is_some() || self.run.is_some() && self.doubt == 0
