@@ -19,6 +19,10 @@ use tokio::sync::Semaphore;
 
 use cache::Cache;
 
+/// One in this many probes also waits on a known list. That list may be a placeholder that a slow
+/// session never replaced.
+const PROBES_PER_WAIT: u32 = 4;
+
 /// Limits how many large lists are converted at once. Each conversion occupies a thread with its own
 /// heap, and an agent that has just started converts the list of every monitor.
 static CONVERSIONS: Semaphore = Semaphore::const_new(2);
@@ -119,6 +123,7 @@ struct MonitorState {
     /// The keyed hash of the most recent raw list.
     raw_hash: Option<u64>,
     list_wait: ListWait,
+    probes: u32,
     seen: LastList,
     /// When the list was last reported on the current stream.
     reported_at: Option<Instant>,
@@ -176,13 +181,18 @@ impl ToolLists {
         }
     }
 
-    /// Returns when a monitor's next probe waits for the server to replace its tool list.
-    pub(crate) fn list_wait(&self, monitor: &str) -> ListWait {
-        let state = self
-            .monitors
-            .get(monitor)
-            .filter(|state| state.raw_hash.is_some());
-        state.map_or(ListWait::Always, |state| state.list_wait)
+    /// Counts a probe, and returns when it waits for the server to replace its tool list.
+    pub(crate) fn next_list_wait(&mut self, monitor: &str) -> ListWait {
+        let state = self.monitors.get_mut(monitor);
+        let Some(state) = state.filter(|state| state.raw_hash.is_some()) else {
+            return ListWait::Always;
+        };
+
+        state.probes = (state.probes + 1) % PROBES_PER_WAIT;
+        match state.list_wait {
+            ListWait::Unless(_) if state.probes == 0 => ListWait::Always,
+            wait @ (ListWait::Unless(_) | ListWait::Always | ListWait::Never) => wait,
+        }
     }
 
     /// Records the result of a comparison and returns the records to upload. `seen` identifies the

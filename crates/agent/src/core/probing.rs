@@ -158,7 +158,7 @@ impl Core {
         job.plan.keep_listing |= check.due.is_some();
         let mut extras = self.extras(&item, is_confirmation);
         if tracks_list {
-            extras.options.list_wait = self.memory.tool_lists.list_wait(&item.monitor);
+            extras.options.list_wait = self.memory.tool_lists.next_list_wait(&item.monitor);
         }
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {

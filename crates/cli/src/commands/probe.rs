@@ -257,6 +257,7 @@ impl Prober {
         )?;
         // These options have no counterpart in a monitor.
         (plan.calls_read_only, plan.keep_listing) = (args.call_read_only, true);
+        template.extras.options.list_wait = baseline.list_wait();
         template.network.tls_resumption = args.network.tls_resumption;
         template.network.all_addresses = args.network.all_addresses;
         let shared = dialer(args)?;

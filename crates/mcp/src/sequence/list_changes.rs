@@ -16,10 +16,10 @@ const MAX_WAIT: Duration = Duration::from_secs(2);
 /// When a probe waits for the server to announce a change of its tool list.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ListWait {
-    /// It only acts on an announcement that has already arrived.
+    /// It waits only if an expected tool is missing.
     #[default]
     Never,
-    /// No list is known yet.
+    /// It waits for any list.
     Always,
     /// It waits unless the tools have this [`names_hash`](crate::internal::names_hash).
     Unless(u64),
@@ -33,6 +33,7 @@ pub(super) struct ListChanges {
     /// Whether a change was announced since the list was requested.
     pub(super) is_announced: bool,
     is_repeated: bool,
+    has_waited: bool,
     wait: Option<Range<Instant>>,
 }
 
@@ -60,12 +61,15 @@ impl Sequence {
 
         let names = self.findings.collector.names_hash();
         let is_new = self.plan.keep_listing
-            && self.announced.tool_changes
-            && !changes.is_repeated
             && names.is_some_and(|names| changes.policy != ListWait::Unless(names));
-        if is_new && changes.is_announced {
+        let mut expected = self.plan.expect.tools.iter();
+        let lacks_tool = expected.any(|name| !self.tools.names.contains(name));
+
+        let may_change = self.announced.tool_changes && !changes.is_repeated;
+        let may_wait = may_change && !changes.has_waited && self.listener.is_open();
+        if may_change && changes.is_announced && (is_new || lacks_tool) {
             self.list_tools_again(now);
-        } else if is_new && changes.policy != ListWait::Never && self.listener.is_open() {
+        } else if may_wait && (lacks_tool || is_new && changes.policy != ListWait::Never) {
             let left = self.deadline.saturating_duration_since(now);
             self.list_changes.wait = Some(now..now + MAX_WAIT.min(left / 4));
         } else {
@@ -97,7 +101,7 @@ impl Sequence {
         };
         if end <= now {
             self.stop_list_wait(now);
-            self.list_changes.policy = ListWait::Never;
+            self.list_changes.has_waited = true;
             self.advance(Step::ToolsList, now);
         }
         true

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use contract::internal::{add_growth, diff_with_findings, review, with_requirements};
 use contract::{Lock, LockError, Seen, Surface};
 use mcp::Listing;
+use mcp::internal::{ListWait, names_hash};
 use model::contract::{BaselineReport, ContractReport, Drift};
 use model::internal::ToolReview;
 use model::internal::login::is_only_login;
@@ -78,6 +79,15 @@ impl Baseline {
             reviews: BTreeMap::new(),
             seen: None,
         })
+    }
+
+    /// Returns when a probe waits for the server to replace its tool list.
+    pub(crate) fn list_wait(&self) -> ListWait {
+        match (&self.expected, &self.write) {
+            (Some(lock), _) => ListWait::Unless(names_hash(lock.surface.tools())),
+            (None, Some(_)) => ListWait::Always,
+            (None, None) => ListWait::Never,
+        }
     }
 
     /// Adds the tool list's fingerprint and the result of the baseline comparison to the report.

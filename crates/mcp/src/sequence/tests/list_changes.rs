@@ -18,7 +18,7 @@ fn tools(name: &str) -> Vec<Value> {
     clippy::disallowed_methods,
     reason = "the start of the simulated clock"
 )]
-fn probe(list_wait: ListWait, connects: bool) -> Run {
+fn probe_with(mut plan: Plan, list_wait: ListWait, connects: bool) -> Run {
     let is_connected = Cell::new(false);
     let server = |request: &Request| match name_of(request).as_str() {
         "initialize" => {
@@ -49,9 +49,7 @@ fn probe(list_wait: ListWait, connects: bool) -> Run {
         is_due
     };
 
-    let mut plan = plan();
     plan.era = EraPolicy::Legacy;
-    plan.keep_listing = true;
     let options = PlanOptions {
         list_wait,
         ..PlanOptions::default()
@@ -63,6 +61,12 @@ fn probe(list_wait: ListWait, connects: bool) -> Run {
         server,
         idle,
     )
+}
+
+fn probe(list_wait: ListWait, connects: bool) -> Run {
+    let mut plan = plan();
+    plan.keep_listing = true;
+    probe_with(plan, list_wait, connects)
 }
 
 #[track_caller]
@@ -112,5 +116,15 @@ fn the_usual_list_causes_no_wait() {
         let run = probe(wait, true);
         assert_listed(&run, "connect", 1);
         assert!(run.findings.untimed < Duration::from_secs(1));
+    }
+}
+
+#[test]
+fn any_probe_waits_for_an_expected_tool() {
+    for connects in [true, false] {
+        let mut plan = plan();
+        plan.expect.tools.extend(["switch-connection".to_owned()]);
+        let run = probe_with(plan, ListWait::Never, connects);
+        assert_eq!(run.outcome == Outcome::Ok, connects, "{:?}", run.outcome);
     }
 }
