@@ -114,7 +114,7 @@ impl CallResult {
     }
 
     /// Like [`Self::plain_error`], also for an error that is demanded.
-    fn error(&self) -> Option<PlainError> {
+    pub(crate) fn error(&self) -> Option<PlainError> {
         let structured = parse(&self.structured);
         if let Some(member) = error_json::find(&structured) {
             return Some(PlainError {

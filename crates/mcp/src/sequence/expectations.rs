@@ -47,7 +47,7 @@ impl Sequence {
         let missing = self.capture_values(result);
 
         if self.fails_on_error_result
-            && let Some(error) = kept.plain_error()
+            && let Some(error) = kept.error()
         {
             let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
             return Err(Fault::new(Reason::ToolError, CheckId::CallIsError, detail));
