@@ -65,13 +65,18 @@ impl CallResult {
 
 /// An object that holds no list may be the only row of one.
 fn may_be_row(members: &Map<String, Value>) -> bool {
-    error_json::is_record(members) || !members.values().any(Value::is_array)
+    is_item(members) || !members.values().any(Value::is_array)
+}
+
+/// Returns whether an object describes one of the things that a tool lists.
+fn is_item(members: &Map<String, Value>) -> bool {
+    error_json::is_record(members) || members.contains_key("name") || members.contains_key("title")
 }
 
 /// Requires the member that reports a success. `field` and `root` say where the JSON is.
 fn status(json: &Value, field: &str, root: &str) -> Option<AssertionOffer> {
-    // The status of a record is data.
-    if error_json::is_record(json.as_object()?) {
+    // The status of an item is data.
+    if is_item(json.as_object()?) {
         return None;
     }
 

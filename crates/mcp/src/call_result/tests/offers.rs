@@ -72,7 +72,9 @@ fn rows() -> impl Strategy<Value = Vec<Value>> {
     )
         .prop_map(|(name, size, has_note)| {
             let mut row = json!({ "name": name, "size": size });
+            row["status"] = json!(if size % 2 == 0 { "available" } else { "sold" });
             if has_note {
+                row["columns"] = json!(["id"]);
                 row["query"] = json!("select 1 where item <> 'Error'");
                 row["duration"] = json!({ "seconds": size });
             }
