@@ -61,7 +61,7 @@ pub struct Readings {
     pub results: CallResults,
     /// The tools whose results a limit of the prober kept from being checked.
     pub unchecked_tools: Vec<String>,
-    /// Where the redirect that failed the probe leads, without the query and without secrets.
+    /// Where the redirect that failed the probe leads, without the query's values and without secrets.
     pub redirect: Option<url::Url>,
 }
 

@@ -44,11 +44,18 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
     captured.bounded()
 }
 
-/// Returns the URL in a response's `Location`, without its query. `base` is the URL of the request.
+/// Returns the URL in a response's `Location`, without its query's values. `base` is the URL of the request.
 pub(crate) fn redirect(raw: &RawResponse, base: &Url, scrubber: &Scrubber<'_>) -> Option<Url> {
     let location = raw.headers.get(http::header::LOCATION)?.to_str().ok()?;
     let url = base.join(location).ok()?;
-    let plain = format!("{}{}", url.origin().ascii_serialization(), url.path());
+    let mut plain = format!("{}{}", url.origin().ascii_serialization(), url.path());
+    let parameters = url.query().into_iter().flat_map(|query| query.split('&'));
+    for (index, parameter) in parameters.enumerate() {
+        plain.push(if index == 0 { '?' } else { '&' });
+        plain += &parameter[..parameter.find('=').map_or(0, |equals| equals + 1)];
+        plain += "VALUE";
+    }
+
     let (redacted, is_cut) = scrubbed(&plain, MARGIN, scrubber);
     if is_cut { None } else { redacted.parse().ok() }
 }

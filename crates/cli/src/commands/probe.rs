@@ -172,6 +172,8 @@ async fn measure_locally(args: &Args, prober: Prober) -> Result<Run, Error> {
         redirect: document.circumstances.redirect.take(),
         has_credential: session.prober.job.plan.has_credential
             || session.prober.job.authorizer.is_some(),
+        step_timeout: session.prober.job.plan.step_timeout,
+        call_timeout: session.prober.job.plan.call_timeout,
         has_issuer: args.credential.names_issuer(),
         has_resolver: !args.resolver.is_empty(),
         has_ca_file: !args.ca_file.is_empty(),

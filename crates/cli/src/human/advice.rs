@@ -29,6 +29,8 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(55);
 pub(crate) struct Circumstances {
     /// Where the redirect that failed the probe leads.
     pub(crate) redirect: Option<Url>,
+    pub(crate) step_timeout: Duration,
+    pub(crate) call_timeout: Duration,
     pub(crate) has_credential: bool,
     pub(crate) has_issuer: bool,
     pub(crate) has_resolver: bool,
@@ -124,10 +126,13 @@ fn http(reason: Reason, report: &Report, given: &Circumstances) -> String {
             "all clients get this response, so no credential helps: fix the cause shown above"
                 .to_owned()
         }
+        Reason::Upstream5xx if failed_status(report) == Some(503) => {
+            format!("{READ_LOG}. If it has no such request, check that the proxy in front can reach the server")
+        }
         Reason::Upstream5xx => {
             "a proxy or load balancer answered for the server; check that the server runs, and that the proxy can reach it".to_owned()
         }
-        Reason::HttpTimeoutHeaders | Reason::HttpTimeoutBody => timeout(report),
+        Reason::HttpTimeoutHeaders | Reason::HttpTimeoutBody => timeout(report, given),
         _ => READ_LOG.to_owned(),
     }
 }
@@ -138,7 +143,7 @@ fn http(reason: Reason, report: &Report, given: &Circumstances) -> String {
 )]
 fn protocol(reason: Reason, report: &Report, given: &Circumstances) -> String {
     match reason {
-        Reason::McpSseStalled => return timeout(report),
+        Reason::McpSseStalled => return timeout(report, given),
         Reason::McpVersionUnsupported if given.has_era => {
             "omit --era, so that the probe finds the server's era. If its versions are newer, upgrade Parallax"
         }
@@ -172,14 +177,19 @@ fn tool(reason: Reason, report: &Report, given: &Circumstances) -> &'static str 
 }
 
 /// Returns the hint for a step that timed out.
-fn timeout(report: &Report) -> String {
+fn timeout(report: &Report, given: &Circumstances) -> String {
     let Some(step) = report.failed_step() else {
         return READ_LOG.to_owned();
     };
-    let flags = if step.step == Step::ToolsCall {
-        "--call-timeout 60s --timeout 90s"
+    let (own_timeout, both_flags) = if step.step == Step::ToolsCall {
+        (given.call_timeout, "--call-timeout 60s --timeout 90s")
     } else {
-        cold_start::FLAGS
+        (given.step_timeout, cold_start::FLAGS)
+    };
+    let flags = if own_timeout < CLIENT_TIMEOUT {
+        both_flags
+    } else {
+        "--timeout 90s"
     };
     let otherwise = if Duration::from_micros(step.total_us) < CLIENT_TIMEOUT {
         format!("increase the timeouts: {flags}")
@@ -246,6 +256,9 @@ fn refusal(reason: Reason, report: &Report, given: &Circumstances) -> &'static s
         Reason::Forbidden if given.has_credential => {
             "check the credential's permissions, and allow this address or user agent in the firewall"
         }
+        Reason::Forbidden if !is_exposed(report.url.as_url()) => {
+            "provide a credential if the server needs one, or allow this address or user agent in the firewall"
+        }
         Reason::Forbidden | Reason::WafChallenge => {
             "allow this address or user agent in the firewall or the bot protection"
         }
@@ -264,8 +277,8 @@ fn refusal(reason: Reason, report: &Report, given: &Circumstances) -> &'static s
              authorization server's settings"
         }
         Reason::AuthScope => {
-            "request a token that includes this scope: pass all scopes with --scope to \
-             `probe` or `auth login`"
+            "use a token that includes this scope. If Parallax requests the token, pass all scopes \
+             with --scope to `probe` or `auth login`"
         }
         Reason::AuthRequired | Reason::AuthMalformed if is_advertised(report) => {
             "provide a credential: --header 'Authorization: Bearer ${MCP_TOKEN}', \

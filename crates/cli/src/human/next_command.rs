@@ -31,10 +31,11 @@ pub(crate) fn after_probe(
             return String::new();
         }
 
-        let options =
-            Vec::from_iter(assertions(details).chain([FAIL_ON_ERRORS.to_owned()])).join(" ");
+        let options = assertions(details).chain([FAIL_ON_ERRORS.to_owned()]);
+        let is_new = |option: &String| add.is_none_or(|add| !add.contains(option.as_str()));
+        let options = String::from_iter(options.filter(is_new).map(|option| format!(" {option}")));
         let step = match add {
-            Some(add) => pasteable("To monitor this:", &format!("{add} {options}"), canvas),
+            Some(add) => pasteable("To monitor this:", &format!("{add}{options}"), canvas),
             None => paragraph(
                 &format!(
                     "To monitor this, pass the same calls and {FAIL_ON_ERRORS} to `parallax monitor add URL` or `parallax monitor edit NAME`."

@@ -1,6 +1,6 @@
 //! The next step after a redirect that clients do not follow.
 
-use url::{Host, Url};
+use url::{Host, Position, Url};
 
 use super::{Circumstances, is_exposed};
 
@@ -21,12 +21,14 @@ pub(super) fn next_step(probed: &Url, given: &Circumstances) -> String {
         if !is_same_host || target.path() == probed.path() {
             return format!("{cause}; {FORWARDED}");
         }
-        let secure = format!("{}{}", probed.origin().ascii_serialization(), target.path());
+        let secure = probed.origin().ascii_serialization() + &target[Position::BeforePath..];
         return format!("{cause}; probe {secure} instead, or {FORWARDED}");
     }
 
     if target.origin() == probed.origin() && target.path() == probed.path() {
-        format!("the redirect leads back to this URL; if a proxy handles TLS, {FORWARDED}")
+        format!(
+            "the redirect leads back to this URL; check for rules that add and remove a final slash or, if a proxy handles TLS, {FORWARDED}"
+        )
     } else if given.has_credential && is_exposed(target) {
         "correct the redirect, because a credential must not be sent over plain HTTP".to_owned()
     } else if given.has_credential && !is_same_host {
