@@ -90,7 +90,8 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
             overdue: None,
             unserved_since: None,
             has_lost_route: false,
-            is_unreachable_loopback: false,
+            is_loopback: false,
+            was_never_allowed: false,
         }));
         let facts = Monitors(monitors, now);
         let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))
@@ -218,7 +219,7 @@ fn page_about_a_monitor_with_only_outdated_agents_says_to_upgrade_them() {
 
 #[test]
 fn a_loopback_monitor_that_no_agent_was_ever_allowed_to_reach_only_warns() {
-    for (is_unreachable_loopback, severity) in [(true, "warning"), (false, "critical")] {
+    for (loopback_minutes, severity) in [(11, "warning"), (8, "critical"), (0, "critical")] {
         let mut tracker = Tracker::default();
         for minute in 0..=10 {
             let mut findings = Findings::default();
@@ -231,7 +232,8 @@ fn a_loopback_monitor_that_no_agent_was_ever_allowed_to_reach_only_warns() {
                 overdue: Some(MINUTE),
                 unserved_since: None,
                 has_lost_route: false,
-                is_unreachable_loopback: is_unreachable_loopback && is_live,
+                is_loopback: minute < loopback_minutes,
+                was_never_allowed: is_live,
             });
             let facts = Monitors(&["docs"], START + minute * MINUTE);
             let scan = std::pin::pin!(tracker.handle_scan(&facts, findings));

@@ -46,8 +46,10 @@ pub struct Sight {
     pub unserved_since: Option<Ms>,
     /// The result of [`has_lost_route`](verdict::internal::has_lost_route).
     pub has_lost_route: bool,
-    /// Whether its URL names each agent's own host, which no agent has ever been allowed to reach.
-    pub is_unreachable_loopback: bool,
+    /// Whether its URL names each agent's own host.
+    pub is_loopback: bool,
+    /// The result of [`was_never_allowed`](verdict::internal::was_never_allowed).
+    pub was_never_allowed: bool,
 }
 
 /// Why a monitor has no evidence.
@@ -164,7 +166,7 @@ pub(crate) struct Gap {
     /// restart does not change the title.
     #[serde(default)]
     is_coordinator_cut: bool,
-    /// See [`Sight::is_unreachable_loopback`]. It is stored because only live agents show it.
+    /// Whether no agent was ever allowed to reach its loopback URL. It is stored because only live agents show it.
     #[serde(default)]
     is_unreachable_loopback: bool,
 }
@@ -306,13 +308,13 @@ impl Tracker {
             head_start: 0,
             return_waited: None,
             is_coordinator_cut: findings.is_coordinator_cut,
-            is_unreachable_loopback: sight.is_unreachable_loopback,
+            is_unreachable_loopback: sight.is_loopback && sight.was_never_allowed,
         };
         if let Some(known) = self.graces.gaps.get(&*sight.name) {
             gap.since = known.since.min(now);
             gap.head_start = known.head_start;
             gap.return_waited = known.return_waited;
-            gap.is_unreachable_loopback |= known.is_unreachable_loopback;
+            gap.is_unreachable_loopback |= sight.is_loopback && known.is_unreachable_loopback;
             // A shorter interval must not turn the wait that the longer one allowed into a page.
             let allowed = known.probe_time.saturating_sub(probe_time);
             gap.lasted = (known.lasted.saturating_sub(allowed) + elapsed).min(DELAY + probe_time);

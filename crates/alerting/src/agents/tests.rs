@@ -104,7 +104,8 @@ impl World {
                 overdue: None,
                 unserved_since: None,
                 has_lost_route: false,
-                is_unreachable_loopback: false,
+                is_loopback: false,
+                was_never_allowed: false,
             });
             let facts = Monitors(&["docs"], self.now);
             let polled = std::pin::pin!(self.tracker.handle_scan(&facts, findings))

@@ -83,8 +83,8 @@ impl Unwatched {
                     overdue,
                     unserved_since: row.summary.unserved_since,
                     has_lost_route: row.summary.has_lost_route,
-                    is_unreachable_loopback: row.summary.was_never_allowed
-                        && row.monitor.url.parse().is_ok_and(|url| is_loopback(&url)),
+                    is_loopback: row.monitor.url.parse().is_ok_and(|url| is_loopback(&url)),
+                    was_never_allowed: row.summary.was_never_allowed,
                 });
             }
         }

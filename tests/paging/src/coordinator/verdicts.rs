@@ -287,7 +287,8 @@ impl Verdicts {
             overdue: overdue_evidence(evaluator),
             unserved_since: unserved_since(evaluator),
             has_lost_route: has_lost_route(evaluator),
-            is_unreachable_loopback: false,
+            is_loopback: false,
+            was_never_allowed: false,
         })
     }
 

@@ -169,7 +169,8 @@ fn no_agent(findings: &mut Findings, _: i64, _: u64) {
         overdue: None,
         unserved_since: None,
         has_lost_route: false,
-        is_unreachable_loopback: false,
+        is_loopback: false,
+        was_never_allowed: false,
     });
 }
 
