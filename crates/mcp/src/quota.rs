@@ -101,7 +101,9 @@ impl Quota {
         let combined = values(head, "ratelimit").flat_map(|field| {
             let policies = items(field).map(|policy| {
                 let limit = sizes.get(policy_name(policy)).copied().flatten();
-                Some((limit, parameter(policy, "r")?, parameter(policy, "t")?))
+                // Version 12 of the draft has renamed both parameters.
+                let either = |old, new| parameter(policy, old).or_else(|| parameter(policy, new));
+                Some((limit, either("r", "a")?, either("t", "w")?))
             });
             // Version 7 of the draft has one policy, with other names.
             let only = parameter(field, "remaining").zip(parameter(field, "reset"));
@@ -117,7 +119,7 @@ impl Quota {
             Some(Self {
                 remaining: remaining.trim().parse().ok()?,
                 reset_seconds: seconds_until(reset, now)?,
-                limit: limit.and_then(|limit| limit.trim().parse().ok()),
+                limit: limit.and_then(first_number),
             })
         });
         quotas.min_by_key(|quota| quota.remaining)
@@ -177,6 +179,11 @@ fn policy_sizes(head: &Head) -> BTreeMap<&str, Option<&str>> {
     sizes
 }
 
+/// Reads a limit that its policies may follow, as in Envoy's `1000, 1000;w=60`.
+fn first_number(limit: &str) -> Option<u32> {
+    limit.split([',', ';']).next()?.trim().parse().ok()
+}
+
 fn policy_name(item: &str) -> &str {
     item.split_once(';').map_or(item, |(name, _)| name).trim()
 }
@@ -230,6 +237,10 @@ mod tests {
             ),
             ("ratelimit: a;r=39;t=100", None),
             (
+                "x-ratelimit-limit: 100, 100;w=60\nx-ratelimit-remaining: 39\nx-ratelimit-reset: 100",
+                Some(10),
+            ),
+            (
                 "ratelimit-limit: 100\nratelimit-remaining: 39\nratelimit-reset: 100",
                 Some(10),
             ),
@@ -246,6 +257,7 @@ mod tests {
             "x-ratelimit-remaining: 7\nx-ratelimit-reset: 1800000030",
             "x-rate-limit-remaining: 7\nx-rate-limit-reset: 1800000030000",
             "ratelimit: limit=100, remaining=7, reset=30",
+            r#"ratelimit: "burst";a=7;w=30"#,
             "ratelimit: a;r=7;t=1000000030\ndate: Sun, 09 Sep 2001 01:46:40 GMT",
             r#"ratelimit: "day";r=900;t=5000, "minute"; r=7; t=30"#,
         ] {
