@@ -2,6 +2,8 @@
 //!
 //! Votes cannot do that, because an expired result casts none.
 
+mod streak;
+
 use model::verdict::Verdict;
 use model::{Class, Reason};
 
@@ -15,58 +17,10 @@ use crate::transition::episode_times::Recovery;
 use crate::transition::lateness::is_late;
 use crate::witness::Set;
 use crate::{Ms, Policy, Seen, Transition};
-
-/// Successes that continue for this long have ended an episode.
-const LASTING_SUCCESS: Ms = 60_000;
+use streak::{Error, Kind, LASTING_SUCCESS, Streak};
 
 /// Fewer late errors in a row than this do not reopen an episode that has ended.
 const MIN_RELAPSE_ERRORS: u8 = 3;
-
-/// What continues a streak.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// A failure, or an address that the agent may not reach. A refusal ends the streak, because it can
-    /// be the server's usual answer.
-    Failures,
-    /// Any of those, or a refusal.
-    Errors,
-}
-
-/// The error of one probe.
-#[derive(Debug, Clone, Copy)]
-struct Error {
-    level: usize,
-    reason: Reason,
-    is_failure: bool,
-}
-
-/// Consecutive errors of one agent. Each time is the start of a probe.
-#[derive(Debug)]
-struct Streak {
-    agent: String,
-    kind: Kind,
-    first: Ms,
-    last: Ms,
-    /// The latest error that did not come from a backlog, or 0.
-    last_prompt: Ms,
-    has_backlog: bool,
-    /// The latest error and its facts, which the next self-test is about.
-    latest: (Error, HostFacts),
-    /// The sequence numbers of the first and the latest probe.
-    seqs: (u64, u64),
-    answers: Option<Answers>,
-    /// The first and the number of the late errors since the latest answer.
-    strays: Option<(Ms, u8)>,
-}
-
-/// The probes that have followed a streak.
-#[derive(Debug, Clone, Copy)]
-struct Answers {
-    first: Ms,
-    /// The first after the latest pause of the agent.
-    resumed: Ms,
-    last: Ms,
-}
 
 /// At most one streak of each kind for each agent. There is none while the target is healthy.
 #[derive(Debug, Default)]
@@ -78,38 +32,6 @@ pub(crate) struct Streaks {
     listed: Vec<String>,
     /// The latest recovery that a transition has reported.
     recovered_at: Option<Ms>,
-}
-
-impl Streak {
-    fn add_answer(&mut self, began: Ms, max_gap: Ms) {
-        if began <= self.last {
-            return;
-        }
-
-        self.strays = None;
-        let answers = self.answers.get_or_insert(Answers {
-            first: began,
-            resumed: began,
-            last: began,
-        });
-        if began > answers.last + max_gap {
-            answers.resumed = began;
-        }
-        answers.first = answers.first.min(began);
-        answers.last = answers.last.max(began);
-    }
-
-    /// Returns whether an error continues the streak. A hanging probe ends after later ones that succeed.
-    fn is_continued_by(&self, error: Error, began: Ms, max_gap: Ms) -> bool {
-        self.answers.is_none_or(|answers| began < answers.first)
-            && error.level == self.latest.0.level
-            && began <= self.last + max_gap
-    }
-
-    fn has_ended_for_good(&self) -> bool {
-        self.answers
-            .is_some_and(|answers| answers.last >= answers.first + LASTING_SUCCESS)
-    }
 }
 
 impl Streaks {
@@ -146,7 +68,7 @@ impl Streaks {
                     if let Some(streak) = self.find(agent, kind)
                         && (error.is_some() || has_reached(streak.latest.0.level))
                     {
-                        streak.add_answer(seen.began, max_gap);
+                        streak.add_answer(seen.began, error, max_gap);
                     }
                 }
             }
@@ -178,7 +100,8 @@ impl Streaks {
             first: began,
             last: began,
             last_prompt: if is_late { 0 } else { began },
-            has_backlog: is_late,
+            lacks_votes: is_late,
+            is_reported: false,
             latest,
             seqs: (seen.seq, seen.seq),
             answers: None,
@@ -190,9 +113,16 @@ impl Streaks {
                 streak.first = streak.first.min(began);
                 streak.last = streak.last.max(began);
                 streak.last_prompt = streak.last_prompt.max(new.last_prompt);
-                streak.has_backlog |= is_late;
+                streak.lacks_votes |= is_late;
                 streak.latest = latest;
                 streak.seqs.1 = streak.seqs.1.max(seen.seq);
+            }
+            Some(streak) if streak.is_resumed_by(error, began, view.policy.ttl()) => {
+                *streak = Streak {
+                    first: streak.first,
+                    lacks_votes: true,
+                    ..new
+                };
             }
             // No rule judges the errors of a backlog, and a stray one must not move the end.
             Some(streak) if is_late && streak.has_ended_for_good() => {
@@ -209,7 +139,7 @@ impl Streaks {
                 let strays = streak.strays.filter(|(first, _)| *first <= began);
                 *streak = Streak {
                     first: strays.map_or(began, |(first, _)| first),
-                    has_backlog: is_late || strays.is_some(),
+                    lacks_votes: is_late || strays.is_some(),
                     ..new
                 };
             }
@@ -236,6 +166,9 @@ impl Streaks {
 
     pub(crate) fn handle_transition(&mut self, change: &Transition) {
         self.open = open_after(self.open, change);
+        for streak in &mut self.streaks {
+            streak.is_reported |= self.open == Some(Kind::Failures);
+        }
         if self.open.is_none() || !change.evidence.failing.is_empty() {
             let failing = change.evidence.failing.iter();
             self.listed = failing.map(|said| said.agent.clone()).collect();
@@ -310,7 +243,7 @@ impl Streaks {
         // An agent that failed long before the others had another fault.
         let latest_start = streaks.iter().map(|streak| streak.first).max()?;
         streaks.retain(|streak| streak.first + view.policy.ttl() >= latest_start);
-        streaks.retain(|streak| streak.has_backlog || is_blocked);
+        streaks.retain(|streak| streak.lacks_votes || is_blocked);
         streaks.iter().map(|streak| streak.first).min()
     }
 
