@@ -112,6 +112,7 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
                     round_trip_us,
                     ..Timing::default()
                 }),
+                quota: None,
                 is_replayed: false,
             };
             handle_result(&mut evaluator, &mut mesh, result, now);

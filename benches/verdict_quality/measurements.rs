@@ -49,6 +49,7 @@ pub(crate) fn result<'a>(
             ..AddressReport::default()
         },
         timing: Some(timing),
+        quota: None,
         is_replayed: false,
     }
 }

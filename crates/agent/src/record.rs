@@ -78,6 +78,7 @@ pub(crate) fn outcome(
         quota: readings.quota.latest.map(|it| v1::StatedQuota {
             remaining: it.remaining,
             reset_seconds: it.reset_seconds,
+            requests: Some(readings.quota.responses()),
         }),
         failing_check: failing_check(report),
         unchecked_tools: readings.unchecked_tools.clone(),

@@ -78,6 +78,12 @@ impl QuotaLog {
         }
     }
 
+    /// Returns the number of responses that stated a quota.
+    #[must_use]
+    pub fn responses(&self) -> u32 {
+        u32::from(self.latest.is_some()) + self.counted + self.uncounted
+    }
+
     /// Returns whether the quota seems to count only failed and aborted requests.
     #[must_use]
     pub const fn counts_only_failures(&self) -> bool {

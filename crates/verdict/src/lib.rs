@@ -82,6 +82,7 @@ pub mod internal {
     pub use crate::mesh::silence::restore_agent;
     pub use crate::pause::{PAUSED_EXPLANATION, pause};
     pub use crate::rollout::Rollout;
+    pub use crate::stages::confirmations::quota::StatedQuota;
     pub use crate::stages::evidence::{MAX_ROLLOUT_DURATION, Timing, fails_noticed_check};
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;

@@ -7,6 +7,7 @@ use super::addresses::{AddressReport, handle_addresses};
 use super::input::handle_timing;
 use crate::excuse::{Canaries, HostFacts};
 use crate::mesh::self_test::examine;
+use crate::stages::confirmations::quota::StatedQuota;
 use crate::stages::evidence::Timing;
 use crate::transition::lateness::is_late;
 use crate::{Mesh, Ms, Seen, SelfTest};
@@ -28,6 +29,8 @@ pub struct ProbeResult<'a> {
     pub addresses: AddressReport,
     /// `None` for a gate's extra probe, which would skew the baselines. That of a confirmation is ignored.
     pub timing: Option<Timing>,
+    /// The request quota, if a response stated one.
+    pub quota: Option<StatedQuota>,
     /// Whether the result is read from the store after a restart.
     pub is_replayed: bool,
 }
@@ -41,6 +44,7 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         mut host,
         addresses,
         timing,
+        quota,
         is_replayed,
     } = result;
 
@@ -53,6 +57,9 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         mesh.handle_failure(agent, &evaluator.policy().hosting, now);
     }
 
+    if let Some(index) = evaluator.witnesses.panel.find(agent) {
+        evaluator.confirmations.record_quota(index, seen, quota);
+    }
     handle_addresses(evaluator, agent, seen, addresses, mesh, now);
     if let Some(timing) = timing
         && seen.confirms.is_none()

@@ -32,6 +32,7 @@ mod many_targets;
 mod misleading_evidence;
 mod paging;
 mod paths;
+mod quota;
 mod recovery;
 mod regressions;
 mod restart;
@@ -131,6 +132,7 @@ struct World {
     /// Returns the server name and version that an agent sees at a time.
     server: fn(usize, Ms) -> Option<ServerInfo>,
     serial: slow_targets::SerialServer,
+    gateway: Option<quota::Gateway>,
 }
 
 #[derive(Debug, Clone)]
@@ -199,6 +201,7 @@ impl World {
             dead_canaries: |_| 0,
             server: |_, _| None,
             serial: slow_targets::SerialServer::default(),
+            gateway: None,
         };
         let witness = |(n, (region, provider)): (usize, &(&str, &str))| Witness {
             agent: names()[n].clone(),
@@ -234,6 +237,10 @@ impl World {
 
     fn probe(&mut self, index: usize, ask: Option<Ask>) {
         let behavior = (self.plan)(index, self.now);
+        let behavior = match &mut self.gateway {
+            Some(gateway) => gateway.admit(behavior, ask.is_some(), self.seq + 1, self.now),
+            None => behavior,
+        };
         if behavior == Behavior::Dead {
             return;
         }
@@ -341,6 +348,7 @@ impl World {
                     host: crate::internal::HostFacts::default(),
                     addresses: (self.addresses)(index, &seen),
                     timing: Some((self.timing)(index, seen.began)),
+                    quota: self.gateway.as_ref().and_then(|it| it.stated(seen.seq)),
                     is_replayed: false,
                 };
                 handle_result(&mut self.evaluator, &mut self.mesh, result, self.now);

@@ -5,6 +5,7 @@ mod budget;
 mod congestion;
 pub(crate) mod investigation;
 pub(crate) mod pace;
+pub(crate) mod quota;
 mod sampling;
 
 use std::collections::BTreeMap;
@@ -16,12 +17,13 @@ use super::evidence::Ballots;
 use super::view::View;
 use crate::types::Queue;
 use crate::witness::Set;
-use crate::{Ask, Ms};
+use crate::{Ask, Ms, Seen};
 use backoff::Backoff;
 use budget::{BUDGET_WINDOW, Budget, allowance, is_urgent};
 use congestion::{Congestion, Depth};
 use investigation::Investigation;
 use pace::Pace;
+use quota::{Quota, StatedQuota};
 
 /// Delay before a failing agent probes again, and the minimum time between an agent's last probe
 /// and a confirmation.
@@ -59,6 +61,8 @@ pub(crate) struct Confirmations {
     pub(crate) pace: Pace,
     pub(crate) backoff: Backoff,
     pub(crate) congestion: Congestion,
+    /// `None` until the target states a quota.
+    quota: Option<Box<Quota>>,
     pub(crate) queue: Queue<Ask>,
 }
 
@@ -81,6 +85,15 @@ impl Confirmations {
         }
     }
 
+    /// Records what a probe took from the target's quota.
+    pub(crate) fn record_quota(&mut self, index: usize, seen: &Seen, stated: Option<StatedQuota>) {
+        if stated.is_some() || self.quota.is_some() {
+            self.quota
+                .get_or_insert_default()
+                .record(index, seen, stated);
+        }
+    }
+
     /// Replaces the plan with one probe by each of `agents` agents.
     pub(crate) fn ask_all(&mut self, agents: usize, when: Ms) {
         self.due = (0..agents).map(|index| (when, index)).collect();
@@ -96,6 +109,9 @@ impl Confirmations {
         let added = (0..before.len()).filter(|index| before[*index].is_none());
         let added = added.filter_map(|index| Some((ask_new_at?, index)));
         self.due = due.chain(added).collect();
+        if let Some(quota) = &mut self.quota {
+            quota.clear_readings();
+        }
     }
 
     /// Starts afresh after an edit, which does not refill the budget.
@@ -130,6 +146,11 @@ impl Confirmations {
         let mut view = *view; // it may predate this round's requests
         (view.onset, view.last_request) = (self.onset(), self.budget.last_request());
         self.pace.allows_at(&view, is_waiting)
+    }
+
+    fn quota_allows_at(&self, view: &View, index: usize) -> Ms {
+        let quota = self.quota.as_ref();
+        quota.map_or(view.now, |quota| quota.allows_at(view, index))
     }
 
     pub(crate) fn ask_later(&mut self, index: usize, when: Ms) {
@@ -173,11 +194,16 @@ impl Confirmations {
         if view.policy.rule.is_some() || view.in_maintenance {
             return;
         }
+        let within_quota_at = self.quota_allows_at(view, index);
+        if within_quota_at > now + BUDGET_WINDOW {
+            return;
+        }
+
         let is_asked = self.asked.get(&index).and_then(|it| it.until) > Some(now);
         // Keep an agent's probes at least `RETRY_DELAY` apart.
         let began = self.probed_at(view, index);
         let earliest = began.map_or(0, |began| began.saturating_add(RETRY_DELAY));
-        let earliest = earliest.max(self.paced_at(view));
+        let earliest = earliest.max(self.paced_at(view)).max(within_quota_at);
         if earliest > now && !is_asked {
             self.ask_later(index, earliest);
             return;
@@ -221,6 +247,9 @@ impl Confirmations {
         self.budget.spend(allowance(view), now);
         self.pace.spend(view);
         self.congestion.spend(depth, now);
+        if let Some(quota) = &mut self.quota {
+            quota.spend(view, index);
+        }
 
         let expected = view.expected_time(1 << index);
         let is_overdue = self.overdue(now) >> index & 1 == 1;

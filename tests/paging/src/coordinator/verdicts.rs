@@ -336,6 +336,7 @@ fn result<'a>(agent: &'a str, upload: &'a Upload, is_replayed: bool) -> ProbeRes
         host: upload.host,
         addresses: AddressReport::default(),
         timing: Some(Timing::default()),
+        quota: None,
         is_replayed,
     }
 }

@@ -197,6 +197,7 @@ impl World {
                         host: verdict::internal::HostFacts::default(),
                         addresses,
                         timing: Some(network.timing()),
+                        quota: None,
                         is_replayed: false,
                     };
                     self.mesh.handle_heard(agent, now);

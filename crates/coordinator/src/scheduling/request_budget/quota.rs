@@ -108,6 +108,7 @@ mod tests {
                     let cost = round_cost * (1 + u32::from(has_neighbour && is_regular));
                     remaining = remaining.checked_sub(cost).expect("the quota must last");
                     let quota = StatedQuota {
+                        requests: None,
                         remaining,
                         reset_seconds: 900 - second,
                     };

@@ -9,7 +9,7 @@ use model::Outcome;
 use model::internal::response;
 use rpc::internal::convert::{self, ConvertError};
 use rpc::internal::{NOT_CHECKED, states_quota, v1};
-use verdict::internal::{ProbeResult, Timing, handle_result, tool_with_wrong_results};
+use verdict::internal::{ProbeResult, StatedQuota, Timing, handle_result, tool_with_wrong_results};
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
@@ -21,6 +21,9 @@ use crate::base::gate_slots;
 use crate::base::latencies::{has_latency, phase_times};
 use crate::status::excuses::host_facts;
 use crate::status::failures::Example;
+
+/// The assumed requests of a probe whose agent does not count them: those of a legacy session.
+const USUAL_REQUESTS: u32 = 7;
 
 impl MonitorStates {
     /// Counts a probe outcome and, if it is current, passes it to the evaluator.
@@ -81,6 +84,7 @@ impl MonitorStates {
             host: host_facts(record, began),
             addresses: address_report::of(record, &seen),
             timing: (!gate_slots::is_extra(record.slot)).then(|| timing(record)),
+            quota: record.quota.map(stated_quota),
             is_replayed: context.is_replayed,
         };
         let evaluator = &mut entry.evaluator;
@@ -268,6 +272,14 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         confirms: (!record.confirmation_id.is_empty()).then_some(record.confirmed_calls),
         retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
         ..Seen::default()
+    }
+}
+
+fn stated_quota(quota: v1::StatedQuota) -> StatedQuota {
+    StatedQuota {
+        remaining: quota.remaining,
+        reset: u64::from(quota.reset_seconds) * 1000,
+        requests: quota.requests.unwrap_or(USUAL_REQUESTS),
     }
 }
 

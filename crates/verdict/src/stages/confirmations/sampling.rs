@@ -45,7 +45,10 @@ impl Confirmations {
                 vote.observation.is_limited() || vote.observation.is_denied() && !may_recover;
             let unanswered = self.asked.get(index).map_or(0, |it| it.unanswered);
             // A new result would replace the failure that is waiting for its self-test.
-            !is_refused && !ballot.is_waiting() && unanswered < MAX_UNANSWERED
+            !is_refused
+                && !ballot.is_waiting()
+                && unanswered < MAX_UNANSWERED
+                && self.quota_allows_at(view, *index) <= view.now
         });
         let index = ready.min_by_key(|index| self.probed_at(view, *index));
         if let Some(index) = index.filter(|index| view.faulty() >> index & 1 == 0) {

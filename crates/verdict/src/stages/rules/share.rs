@@ -19,7 +19,7 @@ use crate::{Ms, Policy};
 const MISSING_FAILURES: u32 = 3;
 /// Unbroken failures that last this long need no test, which covers targets that cannot be probed
 /// often. It is also how long failures must last for an outage if some probes succeed.
-const LONG_RUN: Ms = 30_000;
+pub(crate) const LONG_RUN: Ms = 30_000;
 /// Each earlier spell of failures makes such a run need this many more failures than two.
 const FAILURES_PER_SPELL: u32 = 3;
 /// Failures that strike at random come in spells of at most this mean length. Restarts cause longer
