@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use model::Reason;
 use model::verdict::Verdict;
+use model::{Outcome, Reason, Step};
 
 use crate::stages::rules::share::LONG_RUN;
 use crate::stages::view::View;
@@ -13,7 +13,10 @@ use crate::{Ms, Seen};
 
 /// Confirmations that are kept for the moment from which few failures are enough for an outage.
 const RESERVED: u64 = 2;
-/// Added to that moment, because the first failure may have arrived more slowly than the last.
+/// Other monitors may be confirming the same fault. Confirmations that no page needs therefore leave
+/// this many probes, or half of the whole quota if that is less.
+const SHARED_PROBES: u64 = 10;
+/// Added to the moment of a page, because the first failure may have arrived more slowly than the last.
 const MARGIN: Ms = 1000;
 
 /// What the responses of one probe stated about the target's request quota.
@@ -66,6 +69,14 @@ impl Quota {
             // A request that hangs may have been counted. Any other did not reach the limiter.
             let hangs = seen.outcome.reason() == Some(Reason::HttpTimeoutHeaders);
             reading.cost = u64::from(hangs && self.counts_handshake);
+
+            // The other agents' probes would not get as far as a call either.
+            let fails_early = matches!(&seen.outcome, Outcome::Failed(failure) if failure.step != Step::ToolsCall);
+            if fails_early && !self.counts_handshake {
+                for other in self.readings.values_mut() {
+                    other.cost = 0;
+                }
+            }
             return;
         };
         reading.cost = stated.requests.into();
@@ -94,12 +105,22 @@ impl Quota {
         let remaining = scarcest.unwrap_or_else(|| self.size.saturating_sub(spent));
         // Without any confirmations, `remaining + spent` would be left.
         let affords = |probes: u64| spent + 2 * probes * cost <= remaining;
+        let is_plentiful = remaining >= cost + (SHARED_PROBES * cost).min(self.size / 2);
 
-        match reserved_until(view) {
-            Some(_) if affords(1 + RESERVED) => now,
-            Some(until) => until.min(self.next_reset(now)),
-            None if affords(1) || self.reserved > 0 && 2 * cost <= remaining => now,
-            None => self.next_reset(now),
+        let (is_allowed, until) = match reserved_until(view) {
+            Some(until) => (affords(1 + RESERVED) && is_plentiful, until),
+            None if view.current.verdict == Verdict::Outage => {
+                (affords(1) && is_plentiful, Ms::MAX)
+            }
+            None => (
+                affords(1) || self.reserved > 0 && 2 * cost <= remaining,
+                Ms::MAX,
+            ),
+        };
+        if is_allowed {
+            now
+        } else {
+            until.min(self.next_reset(now))
         }
     }
 
