@@ -101,6 +101,7 @@ pub mod internal {
     pub use crate::monitor::capabilities::{agent_capabilities, required_capabilities};
     pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
     pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};
+    pub use crate::monitor::load::{default_interval, probes_per_day};
     pub use crate::monitor::minimal::without_defaults;
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::usage::{Usage, affects_result};

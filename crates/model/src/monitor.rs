@@ -12,7 +12,7 @@ pub(crate) mod gate;
 mod id;
 mod ignored;
 pub(crate) mod limits;
-mod load;
+pub(crate) mod load;
 mod maintenance;
 pub(crate) mod minimal;
 mod network;
@@ -24,6 +24,7 @@ pub(crate) mod usage;
 pub(crate) mod validation;
 mod warnings;
 
+use load::default_interval;
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
@@ -259,10 +260,6 @@ const fn default_max_agents() -> u32 {
 
 const fn default_era() -> EraPolicy {
     EraPolicy::Auto
-}
-
-const fn default_interval() -> Period {
-    Period::seconds(60)
 }
 
 const fn default_step_timeout() -> Period {

@@ -5,7 +5,7 @@
 mod directories;
 mod files;
 mod keep;
-mod load;
+pub(crate) mod load;
 mod logins;
 mod losses;
 mod maintenance;

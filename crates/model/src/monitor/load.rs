@@ -1,7 +1,7 @@
 //! Estimates the number of requests that a monitor sends to its target.
 
 use super::MonitorSpec;
-use crate::{EraPolicy, Profile};
+use crate::{EraPolicy, Period, Profile};
 
 /// Requests in a modern probe: `discover` and `tools_list`.
 const MODERN_REQUESTS: u32 = 2;
@@ -13,6 +13,18 @@ const LEGACY_REQUESTS: u32 = 6;
 /// Deliberately invalid requests that the strict profile adds in revision 2025-11-25 with a
 /// session, plus the request that closes the session that they open.
 const LEGACY_STRICT_REQUESTS: u32 = 11;
+
+/// Returns the interval of a monitor that sets none.
+#[must_use]
+pub const fn default_interval() -> Period {
+    Period::seconds(60)
+}
+
+/// Returns how often one agent probes in a day.
+#[must_use]
+pub fn probes_per_day(interval: Period) -> u64 {
+    86_400 / interval.duration().as_secs().max(1)
+}
 
 impl MonitorSpec {
     /// Estimates the number of requests that one probe sends to a well-behaved server.

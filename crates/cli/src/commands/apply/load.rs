@@ -1,6 +1,8 @@
 //! Describes the request load that a monitor puts on its target.
 
 use api_types::monitors::Load;
+use model::Period;
+use model::internal::probes_per_day;
 
 use crate::table::plural;
 
@@ -12,6 +14,20 @@ pub(super) fn describe(load: &Load) -> String {
     let requests = number(load.requests_per_minute);
     let agents = plural(load.agents.into(), "agent", "agents");
     format!("{requests} requests/min from {agents}")
+}
+
+/// States the tool calls of a day, because plans limit them. Returns nothing if there are none.
+pub(crate) fn daily_calls(load: &Load, calls: usize, interval: Period) -> String {
+    let interval = load
+        .thinned
+        .as_ref()
+        .map_or(interval, |throttle| throttle.interval);
+    let each = calls as u64 * probes_per_day(interval);
+    match u64::from(load.agents) {
+        _ if each == 0 => String::new(),
+        0 => format!("{:<9}  {each} tool calls per day from each agent\n", ""),
+        agents => format!("{:<9}  {} tool calls per day\n", "", each * agents),
+    }
 }
 
 /// Explains why a monitor is probed less often than configured. Returns `None` if it is not
@@ -54,6 +70,14 @@ mod tests {
         assert_eq!(describe(&load(60.0, 10)), "60 requests/min from 10 agents");
         assert_eq!(describe(&load(0.6, 1)), "0.6 requests/min from 1 agent");
         assert_eq!(describe(&load(0.0, 0)), "no agents yet");
+        let daily = |calls, agents| daily_calls(&load(1.0, agents), calls, Period::seconds(60));
+        assert_eq!(daily(1, 2).trim(), "2880 tool calls per day");
+        assert_eq!(
+            daily(2, 0).trim(),
+            "2880 tool calls per day from each agent"
+        );
+        assert_eq!(daily(0, 2), "");
+
         let mut slow = load(30.0, 10);
         slow.thinned = Some(Throttling {
             interval: "2m".parse().unwrap(),

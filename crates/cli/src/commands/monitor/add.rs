@@ -20,6 +20,7 @@ use super::settings::{Settings, parse_fields};
 use crate::api::batch::{Applied, Change, Sender};
 use crate::api::known_monitors::KnownMonitors;
 use crate::api::{self, Options, Request, Response, aliases, monitor_path, monitors};
+use crate::commands::apply::load::daily_calls;
 use crate::commands::apply::report;
 use crate::commands::auth::recipient;
 use crate::commands::probe::{Progress, Trial, UsageError, try_monitor};
@@ -117,6 +118,7 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
     }
 
     let is_paused = spec.is_paused();
+    let (calls, interval) = (spec.calls.len(), spec.interval);
     let change = Change {
         id: id.clone(),
         spec,
@@ -139,6 +141,9 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
             .warnings
             .retain(|warning| warning.pointer != "/policy/quorum");
         report::print(&applied.monitor, is_paused)?;
+        if let Some(load) = &applied.monitor.load {
+            style::eprint(&daily_calls(load, calls, interval));
+        }
     }
     print_verdict(&args, &applied, trial, advice).await
 }

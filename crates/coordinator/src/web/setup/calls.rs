@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use model::MonitorOptions;
-use model::internal::MAX_CALLS;
+use model::internal::{MAX_CALLS, default_interval, probes_per_day};
 use model::monitor::CallSpec;
 use pages::internal::Input;
 use serde_json::json;
@@ -72,6 +72,15 @@ fn picker(tools: &[Tool], current: &str, none: &str) -> Input {
     Input::Expanding(all)
 }
 
+/// States how often a call is made, because plans limit that.
+fn daily_calls(form: &Form<'_>) -> String {
+    let interval = form.get("interval").parse().unwrap_or(default_interval());
+    format!(
+        "Each agent makes {} calls per day.",
+        probes_per_day(interval)
+    )
+}
+
 pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
     let intro =
         "Without a call, the monitor only lists the tools, and does not notice one that fails.";
@@ -96,11 +105,11 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
         let tool = tools.iter().find(|it| it.name == current);
         let input = picker(tools, current, "Remove this call");
         let hint = if input == Input::Text {
-            "The tool's name. Clear it to remove the call."
+            format!("Clear the name to remove the call. {}", daily_calls(form))
         } else {
-            "The tool that every probe calls."
+            daily_calls(form)
         };
-        let mut name = field(&row.name, &format!("Call {number}"), input, hint);
+        let mut name = field(&row.name, &format!("Call {number}"), input, &hint);
         let mut fields = Vec::new();
         if form.values.has(&row.arguments.json) {
             fields = row
@@ -165,7 +174,7 @@ fn declare_new(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) {
     } else {
         "Another tool"
     };
-    let mut hint = "Every probe calls it, so it should change nothing.".to_owned();
+    let mut hint = format!("It should change nothing. {}", daily_calls(form));
     if !current.is_empty() {
         hint += " A trial shows its result.";
     } else if stored.is_empty() {
