@@ -112,6 +112,7 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
                     round_trip_us,
                     ..Timing::default()
                 }),
+                are_calls_paused: false,
                 quota: None,
                 is_replayed: false,
             };

@@ -49,6 +49,7 @@ pub(crate) fn result<'a>(
             ..AddressReport::default()
         },
         timing: Some(timing),
+        are_calls_paused: false,
         quota: None,
         is_replayed: false,
     }

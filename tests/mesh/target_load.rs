@@ -1,5 +1,7 @@
 //! The load that the mesh puts on targets, and how it backs off when they rate-limit it.
 
+mod call_quota;
+
 use model::{EraPolicy, MonitorSpec, Profile};
 use serde_json::{Value, json};
 use support::Probe;

@@ -1,5 +1,6 @@
 //! What the agent remembers about each monitor between its probes. None of it survives a restart.
 
+mod call_pauses;
 mod era_checks;
 mod pause_limits;
 mod responder;
@@ -10,6 +11,7 @@ mod unusual;
 
 use crate::other_monitors::OtherMonitors;
 use crate::tool_lists::ToolLists;
+use call_pauses::CallPauses;
 use era_checks::EraChecks;
 use pause_limits::PauseLimits;
 use responder::ResponderLog;
@@ -28,6 +30,7 @@ pub(crate) struct MonitorMemory {
     pub(crate) unusual: UnusualRequests,
     pub(crate) tool_lists: ToolLists,
     pub(crate) pause_limits: PauseLimits,
+    pub(crate) call_pauses: CallPauses,
     pub(crate) other_monitors: OtherMonitors,
     pub(crate) missing_routes: MissingRoutes,
 }
@@ -52,6 +55,7 @@ impl MonitorMemory {
             unusual,
             tool_lists,
             pause_limits,
+            call_pauses,
             other_monitors,
             missing_routes,
         } = self;
@@ -62,6 +66,7 @@ impl MonitorMemory {
         unusual.reset(monitor);
         tool_lists.remove(monitor);
         pause_limits.remove(monitor);
+        call_pauses.remove(monitor);
         other_monitors.remove(monitor);
         missing_routes.remove(monitor);
     }

@@ -81,6 +81,7 @@ pub(crate) fn outcome(
             requests: Some(readings.quota.responses()),
         }),
         failing_check: failing_check(report),
+        are_calls_paused: skips_calls(report),
         unchecked_tools: readings.unchecked_tools.clone(),
         has_token_worked: failed.is_some() && item.spec.has_token_worked(),
         trace_id: trace.map_or_else(Vec::new, |trace| trace.bytes().to_vec()),
@@ -114,6 +115,18 @@ pub(crate) fn outcome(
         kind: Some(v1::record::Kind::Outcome(record)),
         ..Default::default()
     }
+}
+
+/// Returns the step of the tool call at which a rate limit ended a probe.
+pub(crate) fn limited_call(report: &Report) -> Option<&model::report::StepReport> {
+    let is_limited = report.outcome.reason() == Some(model::Reason::RateLimited);
+    let failed = report.failed_step()?;
+    (is_limited && failed.step == Step::ToolsCall).then_some(failed)
+}
+
+/// Returns whether a probe sent no call, because the calls are paused.
+pub(crate) fn skips_calls(report: &Report) -> bool {
+    limited_call(report).is_some_and(|call| call.exchanges == 0)
 }
 
 /// Adds the facts about the agent's host to an outcome record.

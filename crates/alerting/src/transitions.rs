@@ -5,8 +5,8 @@ mod reading;
 
 use api_types::incidents::{IncidentKind, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Closure, Impact, first_failure, is_refusal, needs_history,
-    shows_success,
+    Access, Answer, Assessment, Closure, Impact, first_failure, is_refusal, limits_only_calls,
+    needs_history, shows_success,
 };
 use incident::Ms;
 use incident::internal::Update;
@@ -136,17 +136,14 @@ impl Tracker {
             Some(ended_at) if at == transition.at => ended_at,
             Some(_) | None => at,
         };
+        let is_admitted = shows_success(transition) || limits_only_calls(transition);
         if it.lockout().is_some() && it.impact == Impact::AllUsers {
             history.begin(it.since.max(first_failure(transition)));
         } else {
-            history.end(if shows_success(transition) {
-                ended_at
-            } else {
-                at
-            });
+            history.end(if is_admitted { ended_at } else { at });
         }
-        history.awaits_success = !shows_success(transition)
-            && (history.awaits_success || it.lockout().is_some() && access.has_worked);
+        history.awaits_success =
+            !is_admitted && (history.awaits_success || it.lockout().is_some() && access.has_worked);
         let is_challenged = matches!(
             access.answer,
             Answer::FirstChallenge | Answer::UsualChallenge

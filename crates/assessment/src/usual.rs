@@ -58,18 +58,28 @@ fn is_failure(it: &Transition) -> bool {
         || RuleId::BlockedAddress.decided(&it.evidence)
 }
 
+/// Returns whether probes pass the handshake, and are then rate-limited at a tool call.
+#[must_use]
+pub fn limits_only_calls(transition: &Transition) -> bool {
+    transition.verdict == Verdict::RateLimited && transition.evidence.level > 0
+}
+
 /// Returns whether the latest failure has ended with the refusal that preceded it, and no other refusal
 /// has followed. `unserved` has the transitions since the last success, newest first. A monitor that
 /// `is_new` may have begun during an outage, so its first refusal stands for the earlier one.
+///
+/// A limit on calls ends any fault of the handshake, because the handshake precedes the calls.
 fn is_return(unserved: &[Transition], is_new: bool) -> bool {
     let is_same = |one: &Transition, other: &Transition| {
         (one.verdict, &one.reason, &one.scope) == (other.verdict, &other.reason, &other.scope)
     };
-    let mut usual = None;
+    let mut usual: Option<&Transition> = None;
     let (mut is_down, mut has_returned) = (false, false);
+    let mut has_tool_failed = false;
 
     for transition in unserved.iter().rev() {
         if is_failure(transition) {
+            has_tool_failed = is_down && has_tool_failed || transition.evidence.level > 0;
             (is_down, has_returned) = (true, false);
             continue;
         } else if !is_refusal(transition.verdict) {
@@ -77,7 +87,17 @@ fn is_return(unserved: &[Transition], is_new: bool) -> bool {
         }
 
         let is_usual = usual.map_or(is_new, |usual| is_same(usual, transition));
-        if !is_down {
+        let has_handshake_failed = if is_down {
+            !has_tool_failed
+        } else {
+            usual.is_some_and(|usual| {
+                usual.verdict == Verdict::AuthWalled && usual.evidence.level == 0
+            })
+        };
+        if has_handshake_failed && limits_only_calls(transition) {
+            (is_down, has_returned) = (false, true);
+            usual = Some(transition);
+        } else if !is_down {
             has_returned &= is_usual;
             usual = Some(transition);
         } else if is_usual {

@@ -65,6 +65,7 @@ pub mod internal {
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
     pub use crate::sequence::list_changes::ListWait;
     pub use crate::sequence::options::PlanOptions;
+    pub use crate::sequence::paused_calls::PausedCalls;
     pub use crate::sequence::reads::Read;
     pub use crate::sequence::start::{challenge_request, with_depth};
     pub use crate::sequence::widgets::{

@@ -22,6 +22,7 @@ mod missing_tool;
 pub(crate) mod options;
 mod origins;
 mod outcome;
+pub(crate) mod paused_calls;
 pub(crate) mod reads;
 mod redirect;
 mod rejections;
@@ -76,6 +77,7 @@ pub struct Sequence {
     deadline: Instant,
     next_exchange: u32,
     next_id: i64,
+    paused_calls: Option<paused_calls::PausedCalls>,
     detection: Detection,
     /// Whether the server was remembered as too old for a modern request.
     was_old: bool,

@@ -1,12 +1,11 @@
 //! The table of pairs: each fault of a server beside each distraction.
 //!
 //! A pair holds if people are told the same as without the distraction. One that cannot hold is a
-//! *blind spot*, in which they are told something else. One that should hold but does not yet is a
-//! *known failure*. `docs/design/paging-simulation.md` describes the method.
+//! *blind spot*, in which they are told something else.
+//! `docs/design/paging-simulation.md` describes the method.
 
 mod blind_spots;
 mod distractions;
-mod known_failures;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -197,19 +196,15 @@ pub enum Finding {
     Holds,
     /// They are told what this row of the blind spots says.
     BlindSpot(usize),
-    /// The pair is listed as failing, and does.
-    KnownFailure(String),
     /// The pair breaks a rule, and nothing says that it may.
     Fails(String),
-    /// The pair is listed as failing, but holds.
-    Fixed,
 }
 
 impl Finding {
     /// Returns whether the finding fails the test.
     #[must_use]
     pub const fn is_surprise(&self) -> bool {
-        matches!(self, Self::Fails(_) | Self::Fixed)
+        matches!(self, Self::Fails(_))
     }
 }
 
@@ -218,9 +213,7 @@ impl fmt::Display for Finding {
         match self {
             Self::Holds => write!(f, "holds"),
             Self::BlindSpot(row) => write!(f, "blind spot {}", row + 1),
-            Self::KnownFailure(breach) => write!(f, "known failure: {breach}"),
             Self::Fails(breach) => write!(f, "FAILS: {breach}"),
-            Self::Fixed => write!(f, "FIXED: remove it from the known failures"),
         }
     }
 }
@@ -246,17 +239,10 @@ impl Table {
             Some(expected) => rules::compare(pair, &account, expected, rules::TOLERANCE),
         };
 
-        let result = match result {
-            Ok(()) => Ok(Finding::Holds),
-            Err(breach) => {
-                blind_spots::check(pair, &account, expected, breach).map(Finding::BlindSpot)
-            }
+        let Err(breach) = result else {
+            return Finding::Holds;
         };
-        match (result, known_failures::contains(pair)) {
-            (Ok(finding), false) => finding,
-            (Ok(_), true) => Finding::Fixed,
-            (Err(breach), true) => Finding::KnownFailure(breach),
-            (Err(breach), false) => Finding::Fails(breach),
-        }
+        blind_spots::check(pair, &account, expected, breach)
+            .map_or_else(Finding::Fails, Finding::BlindSpot)
     }
 }

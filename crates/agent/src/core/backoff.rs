@@ -2,15 +2,15 @@
 //!
 //! The monitors of a rate-limited origin pause for the time that the target requested, but each still
 //! probes every 5 minutes, or in every slot if those are further apart. Its team has a warning meanwhile.
-//! A 5xx is a failure and never causes a pause, because
+//! A limit on a tool call pauses only that monitor's calls. A 5xx is a failure and never causes a pause, because
 //! the coordinator needs further probes to confirm the outage and to see it end.
 
 use std::time::Duration;
 
-use mcp::internal::Quota;
+use mcp::internal::{PausedCalls, Quota};
 use model::expect::HealthSpec;
 use model::internal::login::is_only_login;
-use model::{Class, Outcome, Reason, Report, TargetUrl};
+use model::{Class, Outcome, Reason, Report, Step, TargetUrl};
 use rpc::internal::v1;
 use rpc::limits;
 use schedule::Held;
@@ -18,7 +18,9 @@ use schedule::Held;
 use super::{Core, now};
 use crate::item::Item;
 use crate::origins::{BackoffPolicy, Requester, requests};
+use crate::record::{limited_call, skips_calls};
 
+const MIN_CALL_PAUSE: Duration = Duration::from_secs(1);
 const MAX_QUOTA_PAUSE: Duration = Duration::from_mins(4);
 
 impl Item {
@@ -59,8 +61,9 @@ impl Core {
         // The limit of an authorization server must not pause the target's other monitors.
         let is_login = report
             .failed_step()
-            .is_some_and(|failed| failed.step == model::Step::Authorize);
-        if report.outcome.reason() != Some(Reason::RateLimited) || is_login {
+            .is_some_and(|failed| failed.step == Step::Authorize);
+        let pauses_calls = requester.is_monitor() && limited_call(report).is_some();
+        if report.outcome.reason() != Some(Reason::RateLimited) || is_login || pauses_calls {
             return;
         }
         let backoff = BackoffPolicy {
@@ -73,6 +76,29 @@ impl Core {
         };
         self.origins
             .handle_rate_limit(requester, report, backoff, at);
+    }
+
+    /// Pauses a monitor's calls if the server has rate-limited one.
+    pub(super) fn pause_calls(&mut self, item: &Item, report: &Report) {
+        let Some(call) = limited_call(report) else {
+            return;
+        };
+        if skips_calls(report) || !self.schedule.is_current(item) {
+            return;
+        }
+
+        let requested = report.retry_after_seconds.map(Duration::from_secs);
+        let pause = requested
+            .unwrap_or_else(|| self.default_pause(item, report))
+            .min(self.memory.pause_limits.max_pause(item, now()))
+            .max(MIN_CALL_PAUSE);
+        tracing::info!(monitor = %item.monitor, ?pause, "a tool call was rate-limited; pausing the calls");
+
+        let cause = PausedCalls {
+            tool: call.tool.clone(),
+            detail: call.detail.clone().unwrap_or_default(),
+        };
+        self.memory.call_pauses.pause(item, cause, now() + pause);
     }
 
     /// Pauses a monitor that checks only the login, before its 401s use up a quota that users share.
@@ -269,7 +295,7 @@ mod tests {
     async fn rate_limit_after_a_failure_pauses_for_as_long_as_the_failure_is_old() {
         let (base, _) = server_responding_with("HTTP/1.1 429 Too Many\r\nretry-after: 3000\r\n");
         let failed = Outcome::Failed(model::Failure {
-            step: model::Step::Initialize,
+            step: Step::Initialize,
             phase: model::Phase::Wait,
             reason: Reason::Server5xx,
         });

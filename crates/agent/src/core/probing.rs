@@ -200,6 +200,8 @@ impl Core {
             login.released_at = self.memory.unusual.released_at(&item.monitor);
         }
 
+        extras.options.paused_calls = self.memory.call_pauses.get(item, now()).cloned();
+
         let clients = self.memory.unusual.client_check(item, now());
         extras.clients = clients.filter(|_| !is_confirmation);
         if let Some(clients) = &mut extras.clients {
@@ -247,6 +249,7 @@ impl Core {
 
         self.track_failure(&item.monitor, report);
         self.handle_rate_limit(item, &item.requester(), report);
+        self.pause_calls(item, report);
         self.handle_health_rate_limit(item, report);
         self.spare_quota(item, report, done.readings.quota.latest);
     }

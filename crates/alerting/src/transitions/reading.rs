@@ -2,7 +2,7 @@
 
 use api_types::member_facts::MemberFacts;
 use assessment::internal::{
-    Access, Answer, Assessment, Cause, Credential, Harm, LATE_DEPLOY, Part,
+    Access, Answer, Assessment, Cause, Credential, Harm, LATE_DEPLOY, Part, limits_only_calls,
 };
 use incident::internal::{Update, edit_sentence, member_facts, observations};
 use incident::{Observation, Signal};
@@ -112,7 +112,9 @@ impl Tracker {
         diagnosis: &mut Diagnosis,
     ) -> Result<Assessment, E> {
         let access = &mut diagnosis.access;
-        if self.histories.get(name).is_some_and(|it| it.awaits_success) {
+        if self.histories.get(name).is_some_and(|it| it.awaits_success)
+            && !limits_only_calls(transition)
+        {
             access.answer = Answer::Other;
         }
         access.pages_on_refusal |= pages_on_refusal(&diagnosis.monitor.labels);

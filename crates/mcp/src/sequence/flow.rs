@@ -206,7 +206,8 @@ impl Sequence {
             Step::Authorize | Step::Close => None,
         };
         match next {
-            Some(Step::ToolsCall) if self.reject_invalid_tool(now) => {}
+            Some(Step::ToolsCall)
+                if self.skip_paused_calls(now) || self.reject_invalid_tool(now) => {}
             // Cleanup calls used up the total timeout, so skip the optional steps.
             Some(Step::Subscribe | Step::Origin | Step::Strict) if now >= self.deadline => {
                 self.close(now);

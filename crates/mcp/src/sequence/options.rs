@@ -3,6 +3,7 @@
 use model::MonitorDefinition;
 
 use super::list_changes::ListWait;
+use super::paused_calls::PausedCalls;
 use super::reads::Read;
 use crate::additions::Addition;
 
@@ -19,6 +20,8 @@ pub struct PlanOptions {
     pub additions: Vec<&'static Addition>,
     /// When to wait for a change of the tool list.
     pub list_wait: ListWait,
+    /// Set while no tool may be called.
+    pub paused_calls: Option<PausedCalls>,
 }
 
 impl PlanOptions {
@@ -29,6 +32,7 @@ impl PlanOptions {
         unrepeatable_tools: Vec::new(),
         additions: Vec::new(),
         list_wait: ListWait::Never,
+        paused_calls: None,
     };
 
     /// Returns the options of a monitor's probes.
@@ -42,6 +46,7 @@ impl PlanOptions {
             unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
             additions: Vec::new(),
             list_wait: ListWait::Never,
+            paused_calls: None,
         }
     }
 }

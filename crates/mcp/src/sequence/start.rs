@@ -106,6 +106,7 @@ impl Sequence {
             decoded: 0,
             next_exchange: 0,
             next_id: first_id.into(),
+            paused_calls: options.paused_calls.clone(),
             detection: Detection::Inactive,
             was_old: record.is_some_and(|record| is_old_revision(record.revision)),
             deferred_failure: None,

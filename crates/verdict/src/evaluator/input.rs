@@ -18,6 +18,15 @@ const SLOW_FACTOR: Ms = 2;
 /// An agent's index, its result, the mesh and the time.
 type Arrival<'a> = (usize, &'a Seen, &'a Mesh, Ms);
 
+/// What is known about a result in addition to its [`Seen`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Details {
+    /// The status of a failure, or 0.
+    pub(super) http_status: u16,
+    pub(super) host: HostFacts,
+    pub(super) are_calls_paused: bool,
+}
+
 impl Evaluator {
     /// Records the result of a probe and re-evaluates the verdict.
     pub fn handle_outcome(&mut self, agent: &str, seen: &Seen, mesh: &Mesh, now: Ms) {
@@ -34,19 +43,24 @@ impl Evaluator {
         mesh: &Mesh,
         now: Ms,
     ) {
-        let host = HostFacts::default();
-        self.handle_probe(agent, seen, http_status, host, mesh, now);
+        let details = Details {
+            http_status,
+            ..Details::default()
+        };
+        self.handle_probe(agent, seen, details, mesh, now);
     }
 
     pub(super) fn handle_probe(
         &mut self,
         agent: &str,
         seen: &Seen,
-        http_status: u16,
-        host: HostFacts,
+        details: Details,
         mesh: &Mesh,
         now: Ms,
     ) {
+        let Details {
+            http_status, host, ..
+        } = details;
         let Some(index) = self.witnesses.panel.find(agent) else {
             return;
         };
@@ -57,7 +71,13 @@ impl Evaluator {
             return;
         }
 
-        let observations = self.classify_unless_excused(agent, seen, mesh);
+        let mut observations = self.classify_unless_excused(agent, seen, mesh);
+        if details.are_calls_paused {
+            // The calls before the rate-limited one were not made either.
+            for call in observations.iter_mut().flatten().skip(1) {
+                call.take_if(|observation| observation.is_ok());
+            }
+        }
         self.record_duration(arrival, observations.as_ref());
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
         self.record_samples(arrival, observations.as_ref(), http_status);

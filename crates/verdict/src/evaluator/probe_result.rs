@@ -4,7 +4,7 @@ use model::Outcome;
 
 use super::Evaluator;
 use super::addresses::{AddressReport, handle_addresses};
-use super::input::handle_timing;
+use super::input::{Details, handle_timing};
 use crate::excuse::{Canaries, HostFacts};
 use crate::mesh::self_test::examine;
 use crate::stages::confirmations::quota::StatedQuota;
@@ -29,6 +29,8 @@ pub struct ProbeResult<'a> {
     pub addresses: AddressReport,
     /// `None` for a gate's extra probe, which would skew the baselines. That of a confirmation is ignored.
     pub timing: Option<Timing>,
+    /// Whether the probe made no call, and its outcome repeats the rate limit that paused the calls.
+    pub are_calls_paused: bool,
     /// The request quota, if a response stated one.
     pub quota: Option<StatedQuota>,
     /// Whether the result is read from the store after a restart.
@@ -44,6 +46,7 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         mut host,
         addresses,
         timing,
+        are_calls_paused,
         quota,
         is_replayed,
     } = result;
@@ -66,7 +69,12 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
     {
         handle_timing(evaluator, agent, seen, timing, mesh);
     }
-    evaluator.handle_probe(agent, seen, http_status.unwrap_or(0), host, mesh, now);
+    let details = Details {
+        http_status: http_status.unwrap_or(0),
+        host,
+        are_calls_paused,
+    };
+    evaluator.handle_probe(agent, seen, details, mesh, now);
 }
 
 /// The self-test that an agent ran after a failed probe.

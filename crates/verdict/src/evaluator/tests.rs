@@ -235,12 +235,16 @@ impl World {
         }
     }
 
+    fn behavior(&mut self, index: usize, is_confirmation: bool) -> Behavior {
+        let planned = (self.plan)(index, self.now);
+        match &mut self.gateway {
+            Some(gateway) => gateway.admit(planned, is_confirmation, self.seq + 1, self.now),
+            None => planned,
+        }
+    }
+
     fn probe(&mut self, index: usize, ask: Option<Ask>) {
-        let behavior = (self.plan)(index, self.now);
-        let behavior = match &mut self.gateway {
-            Some(gateway) => gateway.admit(behavior, ask.is_some(), self.seq + 1, self.now),
-            None => behavior,
-        };
+        let behavior = self.behavior(index, ask.is_some());
         if behavior == Behavior::Dead {
             return;
         }
@@ -348,6 +352,7 @@ impl World {
                     host: crate::internal::HostFacts::default(),
                     addresses: (self.addresses)(index, &seen),
                     timing: Some((self.timing)(index, seen.began)),
+                    are_calls_paused: false,
                     quota: self.gateway.as_ref().and_then(|it| it.stated(seen.seq)),
                     is_replayed: false,
                 };

@@ -208,7 +208,7 @@ impl Confirmations {
             self.ask_later(index, earliest);
             return;
         }
-        if is_asked || view.faulty() >> index & 1 == 1 || now < self.backoff.paused_until {
+        if is_asked || view.faulty() >> index & 1 == 1 || now < self.backoff.paused_until(view) {
             return;
         }
         let is_affordable = self.budget.available_at(allowance(view), is_urgent(view)) <= now;

@@ -336,6 +336,8 @@ fn result<'a>(agent: &'a str, upload: &'a Upload, is_replayed: bool) -> ProbeRes
         host: upload.host,
         addresses: AddressReport::default(),
         timing: Some(Timing::default()),
+        // A monitor has one call, so no earlier call can be mistaken for a success.
+        are_calls_paused: false,
         quota: None,
         is_replayed,
     }

@@ -131,7 +131,7 @@ const BLIND_SPOTS: &[BlindSpot] = &[
     },
     BlindSpot {
         situation: "The server rejects the monitor's login, or its quota is used up.",
-        reason: "The refusal hides the faults behind it.",
+        reason: "The refusal hides the faults behind it. A quota on calls hides only those of the tools.",
         told: Told::Warning(3),
         covers: is_hidden_by_refusal,
     },

@@ -7,7 +7,7 @@ use super::{Event, World};
 use crate::coordinator::{Request, Upload};
 use crate::history::{Login, Target};
 use crate::hosts::{self, Trouble};
-use crate::truth::{Link, MAX_PROBE_GAP};
+use crate::truth::{Link, MAX_PROBE_GAP, Obstacle};
 use crate::{Ms, SECOND, agents};
 
 /// How long a message takes between an agent and the coordinator.
@@ -24,6 +24,8 @@ const COPY_TURN: Ms = 20 * SECOND;
 pub(super) struct Prober {
     /// The end of the pause that the target asked for.
     limited_until: Ms,
+    /// The end of the pause of the tool calls.
+    calls_paused_until: Ms,
     /// The end of the pause that the coordinator asked for.
     told_until: Ms,
     /// When the latest scheduled probe started.
@@ -42,6 +44,7 @@ impl Prober {
     /// An agent does not store its pauses, so a restart ends them.
     pub(super) const fn forget_pauses(&mut self) {
         (self.limited_until, self.told_until) = (0, 0);
+        self.calls_paused_until = 0;
     }
 
     /// Returns the start of each failed probe that waits for a connection.
@@ -180,6 +183,16 @@ impl World {
             agents::obstruct(seen, obstacle);
         }
 
+        let paused_until = &mut self.probers[monitor][agent].calls_paused_until;
+        if self.now < *paused_until {
+            agents::obstruct(seen, Obstacle::CallQuota);
+            seen.retry_after.take_if(|_| seen.tool.is_some());
+        } else if let Some(pause) = agents::pause(seen, self.truth.interval())
+            && seen.tool.is_some()
+        {
+            *paused_until = self.now + pause.min(MAX_PROBE_GAP);
+        }
+
         // The histories have no trouble, and must keep their random numbers.
         let roll = host.trouble.map_or(0, |_| self.rng.u8(..100));
         let circumstance = host.disturb(seen, server.breakage, roll);
@@ -220,7 +233,9 @@ impl World {
 
     pub(super) fn end_probe(&mut self, monitor: usize, agent: usize, upload: Upload) {
         let prober = &mut self.probers[monitor][agent];
-        if let Some(pause) = agents::pause(&upload.seen, self.truth.interval()) {
+        if let Some(pause) = agents::pause(&upload.seen, self.truth.interval())
+            && upload.seen.tool.is_none()
+        {
             prober.limited_until = self.now + pause.min(MAX_PROBE_GAP);
         }
         match self.truth.agents[agent] {

@@ -197,6 +197,7 @@ impl World {
                         host: verdict::internal::HostFacts::default(),
                         addresses,
                         timing: Some(network.timing()),
+                        are_calls_paused: false,
                         quota: None,
                         is_replayed: false,
                     };

@@ -84,6 +84,7 @@ impl MonitorStates {
             host: host_facts(record, began),
             addresses: address_report::of(record, &seen),
             timing: (!gate_slots::is_extra(record.slot)).then(|| timing(record)),
+            are_calls_paused: record.are_calls_paused,
             quota: record.quota.map(stated_quota),
             is_replayed: context.is_replayed,
         };

@@ -256,3 +256,45 @@ fn a_limit_after_an_outage_must_outlast_its_wait_by_a_minute() {
 fn a_gateway_that_alternates_between_429_and_502_has_no_lasting_limit() {
     assert_eq!(lasting_limit_at(60, |second| second % 60 < 10), None);
 }
+
+#[test]
+fn paused_calls_do_not_show_that_an_earlier_call_works() {
+    for (are_calls_paused, is_first_ok) in [(false, true), (true, false)] {
+        let mut world = World::new(2, |_, _| Behavior::Dead);
+        let mut calls = policy().calls;
+        calls.push(Call {
+            tool: "search".to_owned(),
+            is_repeatable: true,
+        });
+        let witnesses = world.evaluator.panel().witnesses().to_vec();
+        world.evaluator = Evaluator::new(Policy { calls, ..policy() }, 0);
+        world.evaluator.assign(witnesses, 0);
+
+        let seen = Seen {
+            outcome: failed(Step::ToolsCall, Reason::RateLimited),
+            tool: Some("search".to_owned()),
+            ..Seen::default()
+        };
+        let result = ProbeResult {
+            agent: "agent-0",
+            seen: &seen,
+            http_status: None,
+            host: crate::internal::HostFacts::default(),
+            addresses: AddressReport::default(),
+            timing: None,
+            are_calls_paused,
+            quota: None,
+            is_replayed: false,
+        };
+        handle_result(&mut world.evaluator, &mut world.mesh, result, 100);
+        let test = world.test(0);
+        let attested = world.mesh.attest("agent-0", &test, 200);
+        world
+            .evaluator
+            .handle_attestation("agent-0", 0, attested, &world.mesh, 200);
+
+        let votes = world.evaluator.results.ballots.votes(0);
+        assert!(votes[0].observation.is_ok() && votes[2].observation.is_limited());
+        assert_eq!(votes[1].observation.is_ok(), is_first_ok);
+    }
+}

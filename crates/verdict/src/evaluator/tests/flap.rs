@@ -155,14 +155,15 @@ fn policy_change_resets_flaps_pauses_and_edges() {
     let evaluator = &mut world.evaluator;
     evaluator.transitions.shrinking_since = Some(0);
     assert!(
-        evaluator.flaps().count() >= 3 && evaluator.confirmations.backoff.paused_until > world.now
+        evaluator.flaps().count() >= 3
+            && evaluator.confirmations.backoff.probes_paused_until > world.now
     );
     assert!(evaluator.results.edges.failing(0b1, 0b10).is_some());
     evaluator.handle_policy(policy(), world.now);
     assert_eq!(evaluator.flaps().count(), 0);
     assert_eq!(
         (
-            evaluator.confirmations.backoff.paused_until,
+            evaluator.confirmations.backoff.probes_paused_until,
             evaluator.transitions.shrinking_since
         ),
         (0, None)

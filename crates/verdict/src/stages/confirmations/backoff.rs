@@ -1,8 +1,8 @@
 //! Eases off a target that rate-limits its agents.
 
-use model::Reason;
+use model::{Outcome, Reason, Step};
 
-use crate::stages::evidence::{Pending, Vote};
+use crate::stages::evidence::{Observation, Pending, Vote};
 use crate::stages::rules::Memory;
 use crate::stages::view::View;
 use crate::types::{MAX_PAUSE, Queue};
@@ -19,7 +19,9 @@ const MIN_PAUSE: Ms = 13_000;
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     /// No confirmations are requested before this time.
-    pub(crate) paused_until: Ms,
+    pub(crate) probes_paused_until: Ms,
+    /// The same after a limit on a tool call, except for confirmations of the whole server.
+    calls_paused_until: Ms,
     /// Earliest time at which agents may be asked to back off again.
     next_backoff_at: Ms,
     /// Durations for which all agents should pause.
@@ -27,6 +29,15 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
+    /// Returns the end of the pause in confirmations.
+    pub(super) fn paused_until(&self, view: &View) -> Ms {
+        if view.now < self.calls_paused_until && !is_server_in_doubt(view) {
+            self.probes_paused_until.max(self.calls_paused_until)
+        } else {
+            self.probes_paused_until
+        }
+    }
+
     /// Pauses the confirmations if the target has rate-limited the probe.
     pub(crate) fn pause_if_limited(&mut self, view: &View, index: usize, seen: &Seen) {
         let is_rate_limit = seen.outcome.reason() == Some(Reason::RateLimited);
@@ -45,13 +56,21 @@ impl Backoff {
         let is_new = !is_limited(index) || limited * 2 > view.panel.all().count_ones();
         let pause = seen.retry_after.filter(|_| limited >= 2);
         let pause = pause.unwrap_or(MIN_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE);
+        let is_call =
+            matches!(&seen.outcome, Outcome::Failed(failure) if failure.step == Step::ToolsCall);
+        let until = if is_call {
+            &mut self.calls_paused_until
+        } else {
+            &mut self.probes_paused_until
+        };
         if is_new {
-            self.paused_until = self.paused_until.max(view.now + pause);
+            *until = (view.now + pause).max(*until);
         }
     }
 
     /// Asks all agents to back off after an attested rate limit, if several agents are affected.
     ///
+    /// A limit on calls causes no request, because the rest of a probe still works.
     /// No request is made if at least as many other agents have had a different response since the
     /// first rate limit, because the limit is then specific to some agents. Requests are at least
     /// one interval apart, so that permanently rate-limited agents cannot stop the others from
@@ -59,7 +78,7 @@ impl Backoff {
     pub(crate) fn request(&mut self, view: &View, pending: &Pending, memory: &Memory) {
         let now = view.now;
         let mut observations = pending.observations.iter().flatten();
-        let is_limited = observations.any(|it| it.is_limited());
+        let is_limited = observations.any(|observation| observation.is_limited_before_calls());
         // Each agent pauses by itself. A pause for all would hide whether any probe gets through.
         if !is_limited
             || view.is_replaying
@@ -72,8 +91,9 @@ impl Backoff {
         let all = || (0..view.ballots.len()).map(|index| view.ballots.votes(index));
         let limited = all().filter_map(|votes| {
             let votes = votes.iter();
-            let fresh =
-                votes.filter(|vote| vote.observation.is_limited() && vote.is_fresh(ttl, now));
+            let fresh = votes.filter(|vote| {
+                vote.observation.is_limited_before_calls() && vote.is_fresh(ttl, now)
+            });
             fresh.filter_map(Vote::limited_since).min()
         });
         let limited: Vec<Ms> = limited.collect();
@@ -98,4 +118,18 @@ impl Backoff {
         self.next_backoff_at = now + pause + view.policy.interval;
         self.queue.push(pause);
     }
+}
+
+/// Returns whether the whole server may be failing, or recovering from that.
+fn is_server_in_doubt(view: &View) -> bool {
+    let is_bad = |observation: Observation| observation.is_fail() || observation.is_denied();
+    let doubts = |index: usize| {
+        let (ballot, protocol) = (&view.ballots[index], &view.ballots.votes(index)[0]);
+        let pending = ballot.pending().and_then(|pending| pending.observations[0]);
+        pending.is_some_and(is_bad)
+            || is_bad(protocol.observation)
+            || protocol.is_persistent()
+            || ballot.is_slow(view.policy.ttl(), view.now)
+    };
+    view.set_of(doubts) & !view.faulty() & !view.witnesses.blocked != 0
 }

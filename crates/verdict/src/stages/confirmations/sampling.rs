@@ -29,7 +29,7 @@ impl Confirmations {
         let probed_at = view.samples.level(level).overall.probed_at;
         let when = next_sample_at(view, probed_at.max(self.budget.last_request()), gap);
         let affordable = self.budget.available_at(allowance(view), is_urgent(view));
-        let allowed = self.backoff.paused_until.max(self.paced_at(view));
+        let allowed = self.backoff.paused_until(view).max(self.paced_at(view));
         let (admitted_at, depth) = self.admit(view, level > 0);
         let when = when.max(affordable).max(allowed).max(admitted_at);
         if when > view.now {

@@ -87,6 +87,11 @@ impl Observation {
         matches!(self.error(), Some((_, Reason::RateLimited)))
     }
 
+    /// Returns whether a rate limit stopped the probe before its tool calls.
+    pub(crate) const fn is_limited_before_calls(self) -> bool {
+        self.is_limited() && !matches!(self.error(), Some((Step::ToolsCall, _)))
+    }
+
     /// Returns whether the server refused the agent for a reason other than rate limiting.
     pub(crate) const fn is_denied(self) -> bool {
         matches!(self, Self::Refused { .. }) && !self.is_limited()

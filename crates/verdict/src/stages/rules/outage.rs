@@ -259,11 +259,13 @@ pub(crate) fn span(view: &View, fail: Set, level: &LevelTally) -> Ms {
     if fail == level.fail {
         return level.span;
     }
-    let votes = || {
-        let members = view.panel.members(fail);
-        members.flat_map(|(index, _)| view.ballots.votes(index))
+    // An agent's vote about a tool is older than the error that keeps it from calling that tool.
+    let denied = || {
+        view.panel.members(fail).filter_map(|(index, _)| {
+            let mut votes = view.ballots.votes(index).iter();
+            votes.find(|vote| vote.observation.error().is_some())
+        })
     };
-    let denied = || votes().filter(|vote| vote.observation.error().is_some());
     let began = |vote: &Vote| vote.limited_since().unwrap_or_else(|| vote.first_fail());
     let first = denied().map(began).min();
     let last = denied().map(Vote::began).max();

@@ -247,8 +247,30 @@ impl Streaks {
         streaks.iter().map(|streak| streak.first).min()
     }
 
+    /// Returns when denied handshakes first worked again, if a limit on calls has followed them.
+    fn readmission(&self, view: &View, change: &Transition) -> Option<Recovery> {
+        let was_denied = change.previous == Verdict::AuthWalled && view.current.evidence.level == 0;
+        if !was_denied || change.verdict != Verdict::RateLimited || change.evidence.level == 0 {
+            return None;
+        }
+
+        let streaks = self.of(view, Kind::Errors, view.panel.all()).into_iter();
+        let at_calls = streaks.filter(|streak| streak.latest.0.level > 0);
+        let starts = at_calls.map(|streak| streak.first);
+        let at = starts.filter(|first| *first >= view.current.since).min()?;
+        Some(Recovery {
+            at,
+            failed_since: None,
+            served_since: at,
+        })
+    }
+
     /// Returns when the errors ended, if a transition reports that they have.
     pub(crate) fn recovery(&self, view: &View, change: &Transition) -> Option<Recovery> {
+        if let Some(recovery) = self.readmission(view, change) {
+            return Some(recovery);
+        }
+
         let is_served = implies_success(change.verdict) || is_repaired(change);
         let is_refused = matches!(change.verdict, Verdict::AuthWalled | Verdict::RateLimited);
         let open = self.open?;
