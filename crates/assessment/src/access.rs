@@ -32,7 +32,10 @@ pub enum Credential {
     /// Parallax can obtain another token, which may still be accepted.
     Renewable,
     /// The same, with the refresh token of a person's login.
-    RenewableLogin,
+    RenewableLogin {
+        /// The error of the latest renewal, if that failed and is being retried.
+        error: Option<String>,
+    },
     /// The monitor needs a person's login, and has none yet.
     AwaitingLogin,
     /// The tokens of a person's login can no longer be renewed.
@@ -141,7 +144,7 @@ impl Access {
             Credential::NewTokenRejected if is_about_token => Some(Lockout::NewTokenRejected),
             // A restart can invalidate the tokens of a server that accepts new ones.
             Credential::Renewable
-            | Credential::RenewableLogin
+            | Credential::RenewableLogin { .. }
             | Credential::LoginEnded {
                 is_revoked: false, ..
             }
@@ -154,7 +157,7 @@ impl Access {
             Credential::Stored if self.is_near_rotation => Some(Lockout::AfterRotation),
             Credential::Stored
             | Credential::Renewable
-            | Credential::RenewableLogin
+            | Credential::RenewableLogin { .. }
             | Credential::LoginEnded { .. }
             | Credential::RenewalLimited
             | Credential::NewTokenRejected => self.is_near_deploy.then_some(Lockout::AfterDeploy),
@@ -215,7 +218,7 @@ impl Assessment {
 
         if matches!(credential, Credential::LoginEnded { .. }) {
             self.cause = Cause::LoginEnded;
-        } else if *credential == Credential::RenewableLogin {
+        } else if matches!(credential, Credential::RenewableLogin { .. }) {
             self.token_grace = Some(RENEWAL_GRACE);
         } else if *credential == Credential::AwaitingLogin {
             self.token_grace = Some(FIRST_LOGIN_GRACE);

@@ -4,7 +4,7 @@ use model::report::AuthStep;
 use model::{Class, Reason};
 
 use crate::net::{Net, Response};
-use crate::token::oauth_error;
+use crate::token::{ends_login, oauth_error};
 
 /// Returns why the latest attempt of `net` to obtain a token failed with `reason`. A limit of this
 /// client has its own reason, and a refusal that a proxy may have sent is `Forbidden`.
@@ -20,6 +20,17 @@ pub fn failure_cause(net: &Net, reason: Reason) -> Reason {
     cause
         .filter(|_| reason == Reason::AuthServerDown)
         .unwrap_or(reason)
+}
+
+/// Returns whether the latest response of `net` is an OAuth error that does not end a login. A proxy
+/// may answer `invalid_request` while the provider behind it is down.
+#[must_use]
+pub fn may_error_pass(net: &Net) -> bool {
+    let Some(Ok(answer)) = net.responses().last().map(|response| &response.answer) else {
+        return false;
+    };
+    let json = serde_json::from_slice(&answer.body).unwrap_or_default();
+    oauth_error(answer.status, &json).is_some_and(|error| !ends_login(error))
 }
 
 fn local_cause(responses: &[Response]) -> Option<Reason> {

@@ -22,7 +22,9 @@ use model::credential::CredentialState;
 use crate::secret::Secret;
 use crate::token::{Refusal, Token};
 pub use record::{Access, Record, Refused};
-use timing::{MIN_REJECTED_AGE, REFUSAL_DELAY, SHUTDOWN_RETRY_DELAY, TARGET_UP_DELAY};
+use timing::{
+    MAX_PASSING_ERROR, MIN_REJECTED_AGE, REFUSAL_DELAY, SHUTDOWN_RETRY_DELAY, TARGET_UP_DELAY,
+};
 
 /// Milliseconds since the Unix epoch.
 pub type Ms = u64;
@@ -102,6 +104,17 @@ impl Renewal {
         };
         renewal.schedule_next(now);
         renewal
+    }
+
+    /// Retries a refused login at once, unless the refusal is final. The stored error may have passed,
+    /// and a restart must not put the next attempt off.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retrying_login(mut self, now: Ms) -> Self {
+        if self.is_user && self.record.refused.is_some() {
+            self.handle_replaced(now);
+        }
+        self
     }
 
     /// Returns the latest persisted record.
@@ -190,40 +203,61 @@ impl Renewal {
 
     /// Handles a failed token request.
     pub fn handle_refusal(&mut self, refusal: Refusal, now: Ms) {
+        let may_pass = refusal.reason != Reason::AuthCredentialRefused;
+        self.handle_failure(refusal, may_pass, now);
+    }
+
+    /// Like [`Self::handle_refusal`], for an OAuth error that is not about the grant or the client.
+    /// A login is retried with the ordinary delays, and counts as refused only if the error lasts.
+    #[doc(hidden)]
+    pub fn handle_passing_error(&mut self, refusal: Refusal, now: Ms) {
+        let may_pass = self.is_user || refusal.reason != Reason::AuthCredentialRefused;
+        self.handle_failure(refusal, may_pass, now);
+    }
+
+    fn handle_failure(&mut self, refusal: Refusal, may_pass: bool, now: Ms) {
         let Phase::Requesting = self.phase else {
             return;
         };
-        let mut record = self.record.clone();
+
         // A new refresh token replaces the old one, even if it came with an error.
+        let mut record = self.record.clone();
         let refresh = refusal.refresh.filter(|_| self.is_user);
         let is_rotated = refresh.is_some() && refresh != record.refresh;
         record.refresh = refresh.or(record.refresh);
-        if refusal.reason != Reason::AuthCredentialRefused {
+
+        let mut since = now;
+        if may_pass {
             self.failures = self.failures.saturating_add(1);
-            let since = self.trouble.as_ref().map_or(now, |known| known.since);
+            // An outage before a rejection must not shorten the time that the rejection gets.
+            let is_rejection = |reason| reason == Reason::AuthCredentialRefused;
+            let known = self.trouble.take();
+            let known =
+                known.filter(|known| is_rejection(known.reason) == is_rejection(refusal.reason));
+            since = known.map_or(now, |known| known.since);
             self.trouble = Some(Trouble {
                 reason: refusal.reason,
-                detail: refusal.detail,
+                detail: refusal.detail.clone(),
                 since,
             });
-            if is_rotated {
-                self.persist(record, now);
-            } else {
-                self.schedule_next(now);
-            }
-            return;
+        } else {
+            self.failures = 0;
+            self.trouble = None;
         }
-        (self.failures, self.trouble) = (0, None);
-        let known = self.record.refused.as_ref();
-        let refused = Refused {
-            reason: refusal.reason,
-            detail: refusal.detail,
-            since: known.map_or(now, |known| known.since),
-            // Rejected client credentials are retried, because an operator may re-enable the
-            // client.
-            is_final: refusal.is_final && self.is_user && !is_rotated,
-        };
-        record.refused = Some(refused);
+
+        let has_lasted = now.saturating_sub(since) >= MAX_PASSING_ERROR;
+        if refusal.reason == Reason::AuthCredentialRefused && (!may_pass || has_lasted) {
+            let known = self.record.refused.as_ref();
+            record.refused = Some(Refused {
+                reason: refusal.reason,
+                detail: refusal.detail,
+                since: known.map_or(since, |known| known.since),
+                // Rejected client credentials are retried, because an operator may re-enable the
+                // client.
+                is_final: refusal.is_final && self.is_user && !is_rotated,
+            });
+        }
+
         if record == self.record {
             self.schedule_next(now);
         } else {

@@ -28,6 +28,9 @@ const FINAL_ERRORS: [&str; 5] = [
     "session_not_found",
 ];
 
+/// The errors of a server that has forgotten or locked the client (RFC 6749 §5.2).
+const CLIENT_ERRORS: [&str; 2] = ["invalid_client", "unauthorized_client"];
+
 /// The `resource` value that omits the parameter. It cannot clash with a real resource, which is an
 /// absolute URI (RFC 8707 §2).
 pub(crate) const NO_RESOURCE: &str = "none";
@@ -232,6 +235,11 @@ pub(crate) fn oauth_error(status: u16, json: &Value) -> Option<&str> {
         404 | 405 | 410 => error.starts_with("invalid_"),
         _ => status != 429,
     })
+}
+
+/// Returns whether an OAuth error says that the grant or the client is no longer valid.
+pub(crate) fn ends_login(error: &str) -> bool {
+    FINAL_ERRORS.contains(&error) || CLIENT_ERRORS.contains(&error)
 }
 
 fn parse_response(status: u16, json: &Value, secrets: &[&Secret]) -> Result<Token, Refusal> {

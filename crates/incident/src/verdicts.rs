@@ -151,6 +151,11 @@ impl VerdictChange {
 
     fn details(&self, it: &Assessment, issuer_error: Option<&str>) -> Details {
         let mut headline = it.headline(&place_name(&sides(&self.evidence)));
+        if it.cause == Cause::CredentialRejected && issuer_error.is_some() {
+            headline =
+                "cannot be watched, because its token endpoint fails to renew Parallax's token"
+                    .to_owned();
+        }
         let facts = member_facts(self, it, issuer_error);
         if it.lockout() == Some(Lockout::IssuerDown) {
             return Details {
@@ -270,6 +275,8 @@ pub fn member_facts(
         format!("The coordinator's requests to it fail, so users probably cannot sign in{error}")
     } else if it.cause == Cause::LoginEnded {
         issuer_error.unwrap_or_default().to_owned()
+    } else if let (Cause::CredentialRejected, Some(error)) = (it.cause, issuer_error) {
+        format!("Parallax keeps trying: {error}")
     } else if let Some(rollout) = &it.rollout {
         ahead_sentence(rollout)
     } else if let Some(share) = change.share(it) {

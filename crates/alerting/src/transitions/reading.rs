@@ -166,7 +166,9 @@ async fn add_changes<E>(
 
 /// Returns why no token can be obtained, if that is known.
 fn renewal_error(credential: &Credential) -> Option<&str> {
-    if let Credential::IssuerDown { detail, .. } = credential {
+    if let Credential::IssuerDown { detail, .. } | Credential::RenewableLogin { error: detail } =
+        credential
+    {
         detail.as_deref()
     } else if let Credential::LoginEnded { detail, .. } = credential {
         Some(detail)

@@ -183,6 +183,39 @@ fn a_refusal_is_persisted_and_retried_unless_it_is_permanent() {
 }
 
 #[test]
+fn a_login_survives_a_passing_error_and_is_refused_once_that_has_lasted_ten_minutes() {
+    for fails_for in [50_000, 30 * MINUTE] {
+        let mut renewal = user();
+        let began = renewal.poll_timeout().unwrap();
+        let mut now = began;
+        while now < began + fails_for {
+            assert!(matches!(
+                renewal.poll_command(now),
+                Some(Command::Ask(Some(_)))
+            ));
+            renewal.handle_passing_error(refusal(Reason::AuthCredentialRefused, false), now);
+            if renewal.is_busy() {
+                persisted(&mut renewal, now);
+            }
+            let is_refused = renewal.state(now) == CredentialState::Refused;
+            assert_eq!(is_refused, now >= began + 10 * MINUTE, "{}", now - began);
+
+            let next = renewal.poll_timeout().unwrap();
+            assert!(next - now <= (now - began + 20_000).min(15 * MINUTE) * 4 / 3);
+            now = next;
+        }
+
+        let restarted = Renewal::new(renewal.record().clone(), true, 7, now).retrying_login(now);
+        assert!(restarted.poll_timeout() <= Some(now + 10_000));
+
+        renewal.poll_command(now);
+        renewal.handle_token(token("a1", Some(3600), None), now);
+        persisted(&mut renewal, now);
+        assert_eq!(renewal.state(now), CredentialState::Ok);
+    }
+}
+
+#[test]
 fn a_failed_write_is_retried_without_a_new_token_request() {
     let mut renewal = user();
     let now = renewal.poll_timeout().unwrap();

@@ -14,6 +14,8 @@ pub(super) const INITIAL_DELAY: Ms = 10 * 1000;
 const MAX_DELAY: Ms = 15 * 60 * 1000;
 /// The delay after a refusal that may be reversed, such as a locked client or a withdrawn scope.
 pub(super) const REFUSAL_DELAY: Ms = 3600 * 1000;
+/// A login counts as ended once an OAuth error that may pass has lasted this long.
+pub(super) const MAX_PASSING_ERROR: Ms = 10 * 60 * 1000;
 /// A token that the target rejects is renewed early only if it is at least this old. The age
 /// doubles with each consecutive rejection, up to [`REFUSAL_DELAY`], because new tokens do not help
 /// if the target rejects all of them.

@@ -302,7 +302,9 @@ impl Credentials {
                 return Credential::RenewalLimited;
             }
             return if is_login {
-                Credential::RenewableLogin
+                Credential::RenewableLogin {
+                    error: trouble.map(|trouble| trouble.detail.clone()),
+                }
             } else {
                 Credential::Renewable
             };

@@ -25,12 +25,18 @@ pub(super) struct FailedRequest {
     pub(super) refusal: Refusal,
     /// Differs from the refusal's reason if only the coordinator may be affected.
     pub(super) cause: Reason,
+    /// Whether the response is an OAuth error that is not about the grant or the client.
+    pub(super) may_pass: bool,
 }
 
 impl From<Refusal> for FailedRequest {
     fn from(refusal: Refusal) -> Self {
         let cause = refusal.reason;
-        Self { refusal, cause }
+        Self {
+            refusal,
+            cause,
+            may_pass: false,
+        }
     }
 }
 

@@ -76,7 +76,8 @@ impl ManagedCredential {
             .unwrap_or_default();
         // Without a token source, the renewal stays idle, as for a user who has not logged in.
         let is_user = source.as_ref().is_none_or(TokenSource::is_user);
-        let renewal = Renewal::new(record, is_user, salt(monitor.id.as_str()), at);
+        let renewal =
+            Renewal::new(record, is_user, salt(monitor.id.as_str()), at).retrying_login(at);
         Self {
             monitor,
             entry,

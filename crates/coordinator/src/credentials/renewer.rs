@@ -305,7 +305,9 @@ impl Renewer {
                     managed.endpoint = None;
                 }
             }
-            Err(FailedRequest { refusal, .. }) => {
+            Err(FailedRequest {
+                refusal, may_pass, ..
+            }) => {
                 let is_refused = refusal.reason == Reason::AuthCredentialRefused;
                 let result = if is_refused {
                     TokenRequestResult::Refused
@@ -317,7 +319,11 @@ impl Renewer {
                     monitor = %id, reason = %refusal.reason, detail = %refusal.detail,
                     "failed to obtain an access token for the monitor"
                 );
-                managed.renewal.handle_refusal(refusal, at);
+                if may_pass {
+                    managed.renewal.handle_passing_error(refusal, at);
+                } else {
+                    managed.renewal.handle_refusal(refusal, at);
+                }
             }
         }
         let is_disproved = was_down && managed.endpoint.is_none();

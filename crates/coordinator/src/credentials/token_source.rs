@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use auth::internal::{LoginEnd, UserTokens, failure_cause};
+use auth::internal::{LoginEnd, UserTokens, failure_cause, may_error_pass};
 use auth::renewal::{Access, Ms, Record};
 use auth::{
     AssertionOptions, Authorizer, Challenge, Client, Credential, Home, KeyCertificate, Net, Proof,
@@ -236,6 +236,7 @@ pub(super) async fn ask(
     };
     answer.map_err(|refusal| FailedRequest {
         cause: failure_cause(&net, refusal.reason),
+        may_pass: may_error_pass(&net),
         refusal,
     })
 }

@@ -16,7 +16,7 @@ fn failing(agents: &'static [&'static str], error: Reason) -> World {
 
 fn log_in(world: &mut World) {
     let fleet = &mut world.fleet;
-    fleet.credential = Credential::RenewableLogin;
+    fleet.credential = Credential::RenewableLogin { error: None };
     fleet.logins.ended.clear();
     fleet
         .logins
@@ -29,7 +29,7 @@ fn an_ended_login_has_one_warning_whenever_its_renewal_fails() {
     for agents in FLEETS {
         for refused_at in [-200, 10, 100] {
             let mut world = failing(agents, Reason::AuthTokenRejected);
-            world.fleet.credential = Credential::RenewableLogin;
+            world.fleet.credential = Credential::RenewableLogin { error: None };
 
             world.run_until(refused_at);
             world.fleet.credential = Credential::LoginEnded {
