@@ -205,3 +205,28 @@ async fn a_rate_limit_at_the_token_endpoint_is_harmless_but_no_recovery() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_server_error_counts_once_its_trial_has_worked() {
+    for trial in ["/login?", "POST /tokens", "POST /clients"] {
+        let (mut prober, site, issuer) = with_registration().await;
+        issuer.set(trial, 500, "");
+        expect(&prober, &site, "healthy", "").await;
+
+        for (status, start) in [(400, "healthy"), (500, FAILED), (400, "healthy")] {
+            issuer.set(trial, status, "");
+            prober.record_release();
+            expect(&prober, &site, start, "").await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_rate_limit_does_not_end_the_server_error_of_a_trial() {
+    let (mut prober, site, issuer) = with_registration().await;
+    for (status, start) in [(400, "healthy"), (500, FAILED), (429, FAILED)] {
+        issuer.set("POST /tokens", status, "");
+        prober.record_release();
+        expect(&prober, &site, start, "").await;
+    }
+}

@@ -18,7 +18,7 @@ pub(super) const FIRST_REQUESTS: [&str; 5] =
     [SERVER, "/login", "/login?", "/tokens", "POST /tokens"];
 
 /// May reach only 127.0.0.1.
-pub(super) struct Prober(Dialer, Arc<LoginMemory>);
+pub(super) struct Prober(Dialer, Arc<LoginMemory>, Option<std::time::Instant>);
 
 impl Prober {
     pub(super) fn new() -> Self {
@@ -30,7 +30,12 @@ impl Prober {
             })
             .unwrap(),
             Arc::default(),
+            None,
         )
+    }
+
+    pub(super) fn record_release(&mut self) {
+        self.2 = Some(tokio::time::Instant::now().into_std());
     }
 
     pub(super) async fn run(&self, mut spec: Value, uses_cache: bool) -> Report {
@@ -45,6 +50,7 @@ impl Prober {
         let login = LoginCheck {
             memory: Arc::clone(&self.1),
             has_history: true,
+            released_at: self.2,
             uses_cache,
             ..template.extras.login.unwrap()
         };

@@ -68,11 +68,12 @@ impl LoginCheck {
         get: &Sample,
     ) -> Evidence {
         let get_status = get.status();
+        let mut last_error = None;
         if let Some(kept) = self.memory.trials.kept.lock().get(&self.key(role, url)) {
             let (allowance, has_changed) = (&kept.allowance, kept.get_status != get_status);
             let is_due = allowance.is_due(Unusual::LoginRequest, self.released_at, now())
                 || has_changed && !allowance.is_held(now())
-                || self.is_urgent() && get.needs_post(role) && allowance.may_confirm(now());
+                || self.is_urgent() && allowance.may_confirm(now());
             if !is_due {
                 // A rate limit must not hide a new server error.
                 let is_outdated = has_changed && get_status.is_none_or(|status| status >= 500);
@@ -82,12 +83,17 @@ impl LoginCheck {
                     Evidence::Kept(kept.trial.clone())
                 };
             }
+            last_error.clone_from(&kept.trial.server_error);
         }
 
         if !self.has_history && has_used_quota(net, url) {
             return Evidence::Missing;
         }
-        let trial = Trial::run(net, role, url, Some(get)).await;
+        let mut trial = Trial::run(net, role, url, Some(get)).await;
+        if trial.is_inconclusive {
+            // Neither a 429 nor a hang shows that the error has ended.
+            trial.server_error = last_error;
+        }
         Evidence::New { trial, get_status }
     }
 

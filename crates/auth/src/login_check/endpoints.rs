@@ -186,6 +186,19 @@ impl LoginCheck {
         if is_lax || trial.is_some_and(|trial| trial.has_registered) {
             self.memory.prove(lax);
         }
+
+        // The routers of both official SDKs reject a `GET` before they use their store of clients.
+        let trial_worked = format!("{} trial", facts.here);
+        if let Some(trial) = trial {
+            if trial.has_worked {
+                self.memory.prove(trial_worked);
+            } else if let Some(error) = &trial.server_error
+                && self.memory.has(&trial_worked)
+            {
+                return (error.clone(), evidence);
+            }
+        }
+
         let posted = trial
             .filter(|_| get.needs_post(role))
             .and_then(|trial| trial.sample.clone());

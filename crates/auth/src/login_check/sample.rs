@@ -117,6 +117,17 @@ impl Sample {
             .then(|| Self::new(Grade::Proper, Role::Authorization, url, url, answer))
     }
 
+    /// Returns a sample if the response from `last` to a trial of `url` is a server error.
+    pub(super) fn of_server_error(
+        role: Role,
+        url: &Url,
+        last: &Url,
+        answer: &Result<Answer, Fault>,
+    ) -> Option<Self> {
+        let is_error = answer.as_ref().is_ok_and(|answer| answer.status >= 500);
+        is_error.then(|| Self::new(Grade::Error, role, url, last, answer))
+    }
+
     fn new(
         grade: Grade,
         role: Role,

@@ -33,6 +33,10 @@ pub(super) struct Trial {
     /// How the loopback callback was rejected, if a public one was not.
     pub(super) blocked_by: Option<String>,
     pub(super) has_registered: bool,
+    /// The response, if it is a server error.
+    pub(super) server_error: Option<Sample>,
+    /// Whether there was a response other than a server error or a 429.
+    pub(super) has_worked: bool,
     /// Whether there was no response, or a 429.
     pub(super) is_inconclusive: bool,
     pub(super) limit: RateLimit,
@@ -54,6 +58,9 @@ impl Trial {
         }
 
         let is_inconclusive = answer.as_ref().map_or(true, |answer| answer.status == 429);
+        let server_error = Sample::of_server_error(role, url, &last, &answer);
+        let has_worked = !is_inconclusive && server_error.is_none();
+
         let mut sample = match get {
             Some(get) => get
                 .needs_post(role)
@@ -73,6 +80,8 @@ impl Trial {
             sample,
             blocked_by,
             has_registered: role == Role::Registration && answer.as_ref().is_ok_and(has_registered),
+            server_error,
+            has_worked,
             is_inconclusive,
             limit: net.last_limit(),
         }
@@ -119,11 +128,13 @@ async fn send(
             follow(net, url, Some((FORM, &form))).await
         }
         Role::Registration => {
-            // Without `redirect_uris`, this grant must not be registered (RFC 7591 §2).
+            // Without `redirect_uris`, this grant must not be registered (RFC 7591 §2). Authlib
+            // does not require them, but rejects the logo, which is no URL.
             let client = json!({
                 "client_name": "Parallax login check",
                 "client_uri": callback,
                 "tos_uri": other,
+                "logo_uri": "none",
                 "grant_types": ["authorization_code"],
                 "response_types": ["code"],
                 "token_endpoint_auth_method": "none",
