@@ -293,11 +293,13 @@ impl Discovery {
             }
             IssuerFit::Other => {
                 // RFC 8414 §3.3: metadata for another issuer must not be used.
-                return self.record_miss(
-                    &url,
-                    &format!("has the issuer \"{own}\", not {wanted}"),
-                    false,
-                );
+                let mut problem = format!("has the issuer \"{own}\", not {wanted}");
+                if own.contains("{tenantid}") {
+                    problem += "; it serves several tenants, so name your tenant's issuer";
+                }
+                // This explains more than the absence of the other well-known URLs.
+                self.found.server_problem = None;
+                return self.record_miss(&url, &problem, false);
             }
         }
         let problem = problem.map(|problem| format!("{}: {problem}", place::shown(&url)));

@@ -298,3 +298,15 @@ proptest! {
         prop_assert!(found.server.is_some() || found.problem().is_some());
     }
 }
+
+#[test]
+fn an_issuer_mismatch_is_reported_instead_of_an_earlier_404() {
+    let mut web = Web::good();
+    web.0.remove(AS);
+    web.put(OPENID, server("https://as.example.com/{tenantid}/v2.0"));
+
+    let (found, _) = web.of(&Challenge::default());
+    let problem = found.server_problem.unwrap();
+    assert!(problem.starts_with(OPENID), "{problem}");
+    assert!(problem.ends_with("name your tenant's issuer"), "{problem}");
+}
