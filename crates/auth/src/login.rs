@@ -5,6 +5,7 @@ pub(crate) mod end;
 pub(crate) mod error;
 pub(crate) mod openid;
 mod pkce;
+mod providers;
 mod registration;
 pub(crate) mod scope;
 pub(crate) mod user_tokens;
@@ -30,9 +31,6 @@ use registration::Registered;
 use user_tokens::{LoginSettings, UserTokens};
 
 pub use callback::{BadCallback, read_callback};
-
-/// Google issues a refresh token only when the user gives consent, which it otherwise asks for once.
-const GOOGLE: &str = "https://accounts.google.com";
 
 /// The options of a login.
 #[derive(Debug, Clone, Default)]
@@ -152,6 +150,7 @@ impl Login {
     }
 
     fn add_parameters(&mut self, asks_consent: bool) {
+        let special = providers::parameters(&self.server.issuer, &self.url);
         let mut query = self.url.query_pairs_mut();
         query
             .append_pair("response_type", "code")
@@ -167,12 +166,9 @@ impl Login {
             query.append_pair("scope", scope);
         }
 
-        // Google and others have this instead of the scope. The rest ignore it (RFC 6749 §3.1).
-        if !scope::offers_offline_access(&self.server) {
-            query.append_pair("access_type", "offline");
-        }
-        if asks_consent || self.server.issuer == GOOGLE {
-            query.append_pair("prompt", "consent");
+        query.extend_pairs(special);
+        if asks_consent && !special.contains(&providers::CONSENT) {
+            query.extend_pairs([providers::CONSENT]);
         }
     }
 }

@@ -37,6 +37,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const SINGLE_USE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The total timeout of one [`Net`]. It does not cut [`SINGLE_USE_TIMEOUT`] short.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(15);
+/// The official clients wait this long for a server that starts on demand.
+const LOGIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// This ends before the API request that begins a login.
+const LOGIN_TOTAL_TIMEOUT: Duration = Duration::from_secs(85);
 
 /// The target for which a token is needed, and how it is reached.
 #[derive(Debug, Clone)]
@@ -184,6 +188,17 @@ impl Net {
             exchanges: Vec::new(),
             responses: Vec::new(),
             reached: BTreeMap::new(),
+        }
+    }
+
+    /// Like [`Self::new`], with the longer timeouts of a person's login.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_login(dialer: &Dialer, home: Home) -> Self {
+        Self {
+            deadline: Instant::now() + LOGIN_TOTAL_TIMEOUT,
+            request_timeout: LOGIN_REQUEST_TIMEOUT,
+            ..Self::new(dialer, home)
         }
     }
 

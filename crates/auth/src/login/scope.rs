@@ -8,7 +8,7 @@ use crate::metadata::ServerMetadata;
 /// The scope that asks for a refresh token. It grants no right of its own.
 const OFFLINE: &str = "offline_access";
 
-pub(super) fn offers_offline_access(server: &ServerMetadata) -> bool {
+fn offers_offline_access(server: &ServerMetadata) -> bool {
     server.scopes.iter().flatten().any(|scope| scope == OFFLINE)
 }
 

@@ -134,7 +134,7 @@ impl LoginClient {
         callback: Option<&str>,
     ) -> Result<(Self, Login), LoginError> {
         let (dialer, home) = route(dialer.0.clone(), spec);
-        let mut net = Net::new(&dialer, home);
+        let mut net = Net::for_login(&dialer, home);
         let challenge = challenge(&mut net).await;
         let mut begun = plan
             .begin(&mut net, &challenge, callback.unwrap_or(LOOPBACK_CALLBACK))
@@ -182,6 +182,6 @@ impl LoginClient {
     }
 
     fn net(&self) -> Net {
-        Net::new(&self.dialer, self.home.clone())
+        Net::for_login(&self.dialer, self.home.clone())
     }
 }

@@ -140,7 +140,7 @@ impl Flow<'_> {
             way: self.way.clone(),
             user_agent: probe::Contact::default().user_agent(),
         };
-        let mut net = Net::new(&self.dialer, home);
+        let mut net = Net::for_login(&self.dialer, home);
         let (login, loopback) = self.begin(&mut net).await?;
 
         self.describe(&login);
@@ -148,7 +148,7 @@ impl Flow<'_> {
         let code = self.browser.authorize(&login.url, loopback, read).await?;
 
         // Use a new client, because the first one's time budget ran out while the user logged in.
-        let mut net = Net::new(&self.dialer, net.home().clone());
+        let mut net = Net::for_login(&self.dialer, net.home().clone());
         let now = telemetry::clock::wall().as_second();
         let tokens = UserTokens::obtain(login, &mut net, &code, now).await;
         tokens.map_err(Error::Refused)
