@@ -38,14 +38,45 @@ impl Descriptor for GoogleChatSpec {
 }
 
 pub(super) async fn send(spec: &GoogleChatSpec, job: &Job<'_>) -> Sent {
-    // Google Chat has no escapes, and `<` starts a mention or a disguised link.
-    let text = job
-        .message
-        .plain(MAX_TEXT)
-        .replace('<', "‹")
-        .replace('>', "›");
+    let text = without_markup(&job.message.plain(MAX_TEXT));
     job.transport
         .send(Post::json(spec.url.expose(), &json!({ "text": text }))?)
         .await?
         .check()
+}
+
+/// Replaces what starts a mention, a disguised link or formatting, because Google Chat has no escapes.
+/// Formatting starts only before a word, so names and URLs stay as they are.
+fn without_markup(text: &str) -> String {
+    let before = std::iter::once(' ').chain(text.chars());
+    let after = text.chars().skip(1).chain([' ']);
+
+    let replaced = before
+        .zip(text.chars())
+        .zip(after)
+        .map(|((before, character), after)| {
+            let opens =
+                (before.is_whitespace() || "([\"'".contains(before)) && !after.is_whitespace();
+            match character {
+                '<' => '‹',
+                '>' => '›',
+                '*' if opens => '＊',
+                '_' if opens => '＿',
+                '~' if opens => '～',
+                other => other,
+            }
+        });
+    replaced.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_cannot_format_text_but_names_are_kept() {
+        let text = "*all* (_fine_) ~down~ <users/all> list_notes https://a/_b?c=*";
+        let shown = "＊all* (＿fine_) ～down~ ‹users/all› list_notes https://a/_b?c=*";
+        assert_eq!(without_markup(text), shown);
+    }
 }
