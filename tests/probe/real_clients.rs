@@ -101,6 +101,44 @@ async fn a_call_is_repeated_bare_only_after_a_rejection() {
 }
 
 #[tokio::test]
+async fn a_call_has_the_meta_of_gemini_cli_and_of_codex() {
+    let nested = "/params/_meta/x-codex-turn-metadata/turn_id";
+    for (pointer, flag, product) in [
+        (PROGRESS, "--require-client=gemini", "Gemini CLI"),
+        (PROGRESS, "--require-client=gemini,vscode", "Gemini CLI"),
+        (nested, "--require-client=openai", "Codex"),
+    ] {
+        let server = Picky::start(Some(pointer)).await;
+        let report = probe(&server.url, &[flag, "--call=lookup"]).await;
+
+        let (outcome, detail) = finding(&report, "rpc.no_error");
+        assert_eq!(outcome, "degraded");
+        assert!(detail.contains(product), "{detail}");
+        let call = &server.received("tools/call")[0];
+        assert!(call.pointer(pointer).is_some_and(Value::is_string));
+    }
+}
+
+#[tokio::test]
+async fn only_the_strict_profile_tries_the_id_zero_and_only_notes_a_failure() {
+    for (flag, is_tried) in [
+        ("--profile=strict", true),
+        ("--require-client=claude,gemini,openai,vscode", false),
+    ] {
+        let server = Picky::start(None).await;
+        server.ignore_id_zero();
+        let report = probe(&server.url, &[flag]).await;
+
+        let (outcome, detail) = finding(&report, "rpc.no_error");
+        assert_eq!(outcome, "ok", "{report:#}");
+        assert_eq!(detail.contains("the request ID 0"), is_tried, "{detail}");
+        let handshakes = server.received("initialize");
+        assert_ne!(handshakes[0]["id"], 0);
+        assert_eq!(handshakes.iter().any(|sent| sent["id"] == 0), is_tried);
+    }
+}
+
+#[tokio::test]
 async fn a_call_that_is_not_idempotent_runs_once_and_bare() {
     let server = Picky::start(Some(PROGRESS)).await;
     let flow = json!([{ "name": "lookup", "idempotent": false }]);

@@ -12,6 +12,7 @@ struct State {
     /// A message is rejected if it has a value at this JSON pointer.
     rejects: Option<&'static str>,
     ends_stream: bool,
+    ignores_id_zero: bool,
     version: u32,
     messages: Vec<Value>,
 }
@@ -52,6 +53,11 @@ impl Picky {
         self.state.lock().ends_stream = true;
     }
 
+    /// Takes a request with the ID 0 for a notification, as `if (!id)` does in JavaScript.
+    pub fn ignore_id_zero(&self) {
+        self.state.lock().ignores_id_zero = true;
+    }
+
     /// Returns the messages of one method that have arrived.
     #[must_use]
     pub fn received(&self, method: &str) -> Vec<Value> {
@@ -70,7 +76,7 @@ impl State {
         }
         let message: Value = serde_json::from_str(body).unwrap();
         self.messages.push(message.clone());
-        if message["id"].is_null() {
+        if message["id"].is_null() || self.ignores_id_zero && message["id"] == 0 {
             return StatusCode::ACCEPTED.into_response();
         }
 

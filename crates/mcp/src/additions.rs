@@ -5,7 +5,7 @@
 use model::{Application, Era};
 use serde_json::{Map, Value};
 
-use Sender::{ChatGpt, ClaudeAi, ClaudeCode, Codex, Cursor, GeminiCli, VsCode};
+use Sender::{ChatGpt, ClaudeAi, ClaudeCode, Codex, Cursor, GeminiCli, TypeScriptSdk, VsCode};
 
 /// An application whose requests are known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +17,7 @@ enum Sender {
     Codex,
     ChatGpt,
     GeminiCli,
+    TypeScriptSdk,
 }
 
 impl Sender {
@@ -29,6 +30,7 @@ impl Sender {
             Codex => "Codex",
             ChatGpt => "ChatGPT",
             GeminiCli => "Gemini CLI",
+            TypeScriptSdk => "the TypeScript SDK",
         }
     }
 
@@ -38,7 +40,7 @@ impl Sender {
             ClaudeCode | ClaudeAi => Some(Application::Claude),
             Codex | ChatGpt => Some(Application::OpenAi),
             GeminiCli => Some(Application::Gemini),
-            Cursor => None,
+            Cursor | TypeScriptSdk => None,
         }
     }
 }
@@ -54,6 +56,8 @@ pub enum Part {
     Accept,
     /// `params`, which is omitted if it is empty.
     EmptyParams,
+    /// The ID of `initialize`, which is 0.
+    InitializeId,
     /// The `_meta` of `tools/list`.
     ListMeta,
     /// The `_meta` of `tools/call`.
@@ -89,7 +93,7 @@ const fn addition(
 }
 
 #[rustfmt::skip]
-static ALL: [Addition; 15] = [
+static ALL: [Addition; 18] = [
     addition("the capability elicitation with form and url", Part::Capabilities,
         r#"{"elicitation":{"form":{},"url":{}}}"#, &[VsCode, ClaudeCode, Cursor, Codex]),
     addition("the capability roots", Part::Capabilities,
@@ -114,6 +118,10 @@ static ALL: [Addition; 15] = [
         r#"{"vscode.conversationId":"parallax","vscode.requestId":"parallax"}"#, &[VsCode]),
     addition("their own keys in _meta", Part::CallMeta, r#"{"claudecode/toolUseId":"parallax"}"#, &[ClaudeCode]),
     addition("their own keys in _meta", Part::CallMeta, r#"{"openai/locale":"en-US"}"#, &[ChatGpt]),
+    addition("an object in _meta", Part::CallMeta,
+        r#"{"x-codex-turn-metadata":{"session_id":"parallax","turn_id":"parallax"}}"#, &[Codex]),
+    addition("_meta.progressToken as a string", Part::CallMeta, r#"{"progressToken":"parallax"}"#, &[GeminiCli]),
+    addition("the request ID 0", Part::InitializeId, "{}", &[TypeScriptSdk]),
 ];
 
 impl Addition {

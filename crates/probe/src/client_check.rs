@@ -87,7 +87,11 @@ const fn step_of(addition: &Addition) -> Option<Step> {
     match addition.part {
         Part::ListMeta => Some(Step::ToolsList),
         Part::CallMeta | Part::CallProgress => Some(Step::ToolsCall),
-        Part::Capabilities | Part::ClientInfo | Part::Accept | Part::EmptyParams => None,
+        Part::Capabilities
+        | Part::ClientInfo
+        | Part::Accept
+        | Part::EmptyParams
+        | Part::InitializeId => None,
     }
 }
 
@@ -109,8 +113,10 @@ impl ClientCheck {
             .all(|is_repeatable| is_repeatable);
 
         let mut additions = Vec::from_iter(Addition::all().filter(|addition| {
-            (spec.profile == Profile::Strict || is_required(addition, &required))
-                && (may_repeat_calls || step_of(addition) != Some(Step::ToolsCall))
+            // A call runs once, so its rejection could not be traced to a client that is not required.
+            let is_in_call = step_of(addition) == Some(Step::ToolsCall);
+            let is_extra = spec.profile == Profile::Strict && (!is_in_call || required.is_empty());
+            (is_extra || is_required(addition, &required)) && (may_repeat_calls || !is_in_call)
         }));
         additions.sort_by_key(|addition| !is_required(addition, &required));
 

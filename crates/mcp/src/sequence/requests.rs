@@ -98,7 +98,11 @@ impl Sequence {
                 Expect::Accepted,
             );
         }
-        let id = self.fresh_id();
+        let id = if step == Step::Initialize && self.protocol.adds(Part::InitializeId) {
+            0
+        } else {
+            self.fresh_id()
+        };
         let expect = match self.protocol.transport {
             Transport::StreamableHttp => Expect::Response(id),
             Transport::HttpSse => Expect::Accepted,
@@ -110,7 +114,9 @@ impl Sequence {
 
     /// Returns what the monitor or a real application adds to the `_meta` of the next request.
     fn added_meta(&self, step: Step) -> Map<String, Value> {
-        let added = |part| additions::members(&self.protocol.additions, part);
+        let mut sent = self.protocol.additions.clone();
+        sent.retain(|addition| addition.is_sent_in(self.protocol.era));
+        let added = |part| additions::members(&sent, part);
         if step == Step::ToolsList && self.protocol.era == Era::Legacy {
             return added(Part::ListMeta);
         } else if step != Step::ToolsCall {
@@ -118,7 +124,10 @@ impl Sequence {
         }
 
         let mut meta = added(Part::CallMeta);
-        if self.wants_progress() {
+        let call = self.plan.calls.get(self.next_call);
+        let has_token =
+            meta.contains_key("progressToken") && !call.is_some_and(|call| call.progress);
+        if self.wants_progress() && !has_token {
             // Use the id that this request is about to get.
             meta.insert("progressToken".to_owned(), self.next_id.into());
         }
