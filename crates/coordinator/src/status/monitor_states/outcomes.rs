@@ -67,14 +67,7 @@ impl MonitorStates {
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
         seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
-        // An unchecked result shows that the server answers, but not that a wrong result was corrected.
-        if seen.outcome.reason().is_none()
-            && let Some(tool) = tool_with_wrong_results(&entry.evaluator)
-            && record
-                .unchecked_tools
-                .iter()
-                .any(|unchecked| unchecked == tool)
-        {
+        if seen.outcome.reason().is_none() && entry.has_unchecked_fault(record) {
             seen.outcome = NOT_CHECKED;
         }
         let result = ProbeResult {
@@ -161,6 +154,14 @@ impl MonitorStates {
 }
 
 impl MonitorEntry {
+    /// Returns whether a probe did not check the tool whose results are wrong. It then shows that the
+    /// server answers, but not that the result was corrected.
+    fn has_unchecked_fault(&self, record: &v1::ProbeOutcome) -> bool {
+        let mut unchecked = record.unchecked_tools.iter();
+        tool_with_wrong_results(&self.evaluator)
+            .is_some_and(|tool| unchecked.any(|name| name == tool))
+    }
+
     /// Adds the calls of a successful scheduled probe to the monitor's baselines.
     fn record_calls(
         &self,
