@@ -1,5 +1,7 @@
 //! Generates the OpenAPI 3.1 document from the operations in `routes` and their body types.
 
+#[cfg(test)]
+mod monitor_fields;
 mod portable;
 mod schemas;
 #[cfg(test)]
