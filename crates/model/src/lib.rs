@@ -22,6 +22,7 @@
 //! - [`json`]: parsing of untrusted JSON with bounded memory.
 //! - [`text`]: escaping of untrusted text for display.
 
+mod allowance;
 pub mod challenge;
 pub mod check;
 pub mod client;
@@ -71,6 +72,7 @@ mod words;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::allowance::{Allowance, Unusual};
     /// The timeouts for a server that scales to zero.
     pub mod cold_start {
         pub use crate::cold_start::*;

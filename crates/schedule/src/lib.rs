@@ -15,7 +15,6 @@
 //! - [`budget`]: counts the requests to each origin in the last minute.
 //! - [`timetable`]: tracks which slots are due and which were missed.
 
-mod allowance;
 pub mod assign;
 pub mod budget;
 pub mod hold;
@@ -24,12 +23,6 @@ pub mod peers;
 pub mod slot;
 pub mod timetable;
 pub mod upgrade;
-
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::allowance::{Allowance, Unusual};
-}
 
 pub use assign::{Candidate, Pool, assign};
 pub use budget::Budget;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use model::Report;
+use model::internal::{Allowance, Unusual};
 use probe::internal::{ClientCheck, ClientSupport, Rejection};
-use schedule::internal::{Allowance, Unusual};
 
 use super::era_checks::version_of;
 use crate::item::Item;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
+use model::internal::{Allowance, Unusual};
 use parking_lot::Mutex;
-use schedule::internal::{Allowance, Unusual};
 use url::Url;
 
 use super::LoginCheck;
