@@ -55,7 +55,7 @@ variable "ssh_key_name" {
 variable "hetzner" {
   description = "Hetzner's names for the host's size and location, and the agent's region in Parallax"
   type = object({
-    size     = optional(string, "cx23")
+    size     = optional(string, "cpx12")
     location = optional(string, "fsn1")
     region   = optional(string, "eu-central")
   })
