@@ -18,7 +18,8 @@ pub(crate) fn dashboard(source: &Source, sources: &[Source]) -> Result<Value> {
     let others = sources.iter().filter(|other| other.uid != source.uid);
     let mut variables = vec![json!({
         "name": "datasource", "label": "Data source", "type": "datasource", "query": "prometheus",
-        "current": {}, "hide": 0, "refresh": 1,
+        // Without this, Grafana selects the first data source by name.
+        "current": { "text": "default", "value": "default" }, "hide": 0, "refresh": 1,
     })];
     let job = Variable {
         name: "job".to_owned(),
