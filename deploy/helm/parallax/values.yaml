@@ -144,7 +144,8 @@ podSecurityContext:
   seccompProfile: {type: RuntimeDefault}
 
 expose:
-  # Ingress or Gateway. The routes below are created as this kind.
+  # Ingress or Gateway. The routes below are created as this kind. Prefer Gateway, because the
+  # Ingress has HTTPS annotations only for ingress-nginx, which is retired.
   kind: Ingress
   ingressClassName: ""
   # For a Gateway that cannot read the coordinator's CA from a Secret: a ConfigMap with `ca.crt`.
