@@ -210,7 +210,11 @@ fn sections(message: &Message) -> Vec<Value> {
             None => texts.push(line),
         }
     }
-    texts.iter().map(|text| block("section", text)).collect()
+
+    // Slack otherwise folds a tall section, which can hide the next step.
+    let expanded =
+        |text: &String| json!({ "type": "section", "text": plain(text), "expand": true });
+    texts.iter().map(expanded).collect()
 }
 
 /// Renders the message as blocks. Only the links are `mrkdwn`, because it has no escapes for `*`,
