@@ -262,6 +262,18 @@ impl PastFacts {
     }
 
     fn answer_without_failure(&self) -> Answer {
+        if let Some(first) = self.transitions.first()
+            && !self.transitions_evicted
+            && self.regions.is_empty()
+            && first.at > self.window.end
+        {
+            let later = duration(first.at.saturating_sub(self.at));
+            let why = format!(
+                "The monitor did not exist yet, or had only just been added. Its first verdict came {later} later."
+            );
+            return (AlertReason::NotObserved, why);
+        }
+
         let has_failures = self.regions.iter().any(|region| region.failed > 0);
         let (reason, why) = if self.details_expired && (has_failures || self.regions.is_empty()) {
             (

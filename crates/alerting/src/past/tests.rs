@@ -123,6 +123,18 @@ fn each_reason_needs_its_own_facts() {
 }
 
 #[test]
+fn a_time_before_the_first_verdict_is_before_the_monitor() {
+    for (transitions_evicted, words) in [(false, "did not exist yet"), (true, "No agent reported")]
+    {
+        let mut facts = facts(&[], 0, &[(4000, Verdict::Up)]);
+        facts.probes.clear();
+        facts.transitions.remove(0);
+        facts.transitions_evicted = transitions_evicted;
+        assert_answer(facts, AlertReason::NotObserved, words);
+    }
+}
+
+#[test]
 fn an_incident_is_explained_by_its_deliveries() {
     for (facts, reason, words) in [
         (
