@@ -7,8 +7,10 @@ use api_types::deploys::Deploy;
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
+use api_types::status::TraceComparison;
 use assessment::internal::{Cause, is_path, regional_sides};
 use model::internal::response::fingerprint;
+use model::trace::TraceEnd;
 use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +62,22 @@ pub(crate) fn is_about_path(incident: &Incident) -> bool {
     is_path(incident.reason.as_deref(), incident.scope.as_deref())
 }
 
+/// Returns whether traces can explain an incident. Those that all reach one address explain only a
+/// delay, a loss or a stall.
+fn has_finding(traces: &TraceComparison, incident: &Incident) -> bool {
+    let reason = incident
+        .reason
+        .as_deref()
+        .and_then(|reason| reason.parse().ok());
+    let is_prompt_error = reason.is_some_and(|reason: Reason| !reason.is_timeout());
+
+    let known = || traces.agents.iter().filter_map(|agent| agent.trace.known());
+    let target = known().next().map(|trace| trace.target);
+    let all_arrive =
+        known().all(|trace| trace.end == TraceEnd::Reached && Some(trace.target) == target);
+    !(is_prompt_error && target.is_some() && all_arrive) || is_about_path(incident)
+}
+
 impl Context {
     /// Returns the member of `incident` that needs a new login.
     pub(crate) fn ended_login<'a>(&self, incident: &'a Incident) -> Option<&'a str> {
@@ -75,7 +93,9 @@ impl Context {
     pub(crate) fn of(detail: &IncidentDetail) -> Self {
         Self {
             failures: detail.failures.iter().map(IncidentFailure::brief).collect(),
-            trace: detail.trace.as_ref().map(|it| it.summary.clone()),
+            trace: (detail.trace.as_ref())
+                .filter(|traces| has_finding(traces, &detail.incident))
+                .map(|traces| traces.summary.clone()),
             facts: detail.facts.clone(),
             ..Self::default()
         }
