@@ -70,7 +70,7 @@ impl Assessment {
             Cause::RenewalLimited => {
                 format!("has a token endpoint that rate-limits renewals (HTTP 429), {BLIND}")
             }
-            Cause::LoginEnded => format!("has a login that has ended, {BLIND}"),
+            Cause::LoginEnded => "cannot be watched, because Parallax's login has ended".into(),
             Cause::RateLimit => format!("is rate-limiting probes, {BLIND}"),
             Cause::Unaccepted => UNACCEPTED.into(),
             Cause::Lockout(Lockout::RefusesAll) if self.place.agents == 1 => {

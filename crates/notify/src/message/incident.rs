@@ -23,7 +23,7 @@ use crate::text::list;
 /// The longest outage that resembles a restart, in seconds.
 const MAX_RESTART_SECS: i64 = 60;
 const RESTART_HINT: &str = "If this was a planned restart, announce the next one with \
-    parallax deploy create NAME --result running, or raise the monitor's span";
+    parallax deploy create NAME --result running, or raise the monitor's policy.span";
 
 pub(super) fn message(
     change: Change,

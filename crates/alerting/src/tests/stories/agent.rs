@@ -5,10 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use incident::{MINUTE, Ms};
 use model::report::ServerInfo;
-use model::{Failure, Outcome, Phase, Reason, Step};
+use model::{Class, Failure, Outcome, Phase, Reason, Step};
 use verdict::Seen;
 use verdict::internal::{AddressReport, Attempt, AttemptKind, Timing};
 
+pub(super) const TOOL: &str = "lookup";
 pub(super) const A: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 pub(super) const B: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
 
@@ -81,9 +82,14 @@ impl Prober {
         let (address, error) = *connected.unwrap_or(&network.addresses[0]);
         self.record(address, error);
 
+        let is_call = error.is_some_and(|reason| reason.class() == Class::Tool);
         let failure = |reason| {
             Outcome::of_failure(Failure {
-                step: Step::Initialize,
+                step: if is_call {
+                    Step::ToolsCall
+                } else {
+                    Step::Initialize
+                },
                 phase: Phase::Wait,
                 reason,
             })
@@ -95,6 +101,7 @@ impl Prober {
             outcome: error.map_or(Outcome::Ok, failure),
             edge: Some(network.edge.map_or(address.to_string(), str::to_owned)),
             confirms,
+            tool: is_call.then(|| TOOL.to_owned()),
             server: network.version.map(|version| ServerInfo {
                 name: "shop".into(),
                 version: version.into(),

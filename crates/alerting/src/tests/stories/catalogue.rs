@@ -8,6 +8,7 @@ use model::Step;
 use model::verdict::{Fault, Verdict};
 use serde_json::{from_value, json};
 
+use super::agent::TOOL;
 use super::*;
 use crate::burns::{SloAlert, SloAlerts};
 use crate::internal::{
@@ -49,6 +50,19 @@ fn outage() -> World {
         500,
         "the pool is exhausted",
     )];
+    world
+}
+
+fn failing_tool(reason: Reason, words: &str) -> World {
+    let mut world = failing(THREE, 3, reason).with_call(TOOL);
+    let mut failure = IncidentFailure::new("m0", Time::default(), Step::ToolsCall, reason);
+    // A successful result is not kept, so only the probe's finding quotes it.
+    if reason == Reason::ToolError {
+        failure.excerpt = words.into();
+    } else {
+        failure.detail = words.into();
+    }
+    world.failures = vec![failure];
     world
 }
 
@@ -214,6 +228,19 @@ fn kinds() -> Vec<(&'static str, World, usize)> {
         (
             "Fault of one region",
             failing(THREE, 1, Reason::TcpTimeout),
+            0,
+        ),
+        (
+            "A failing tool",
+            failing_tool(Reason::ToolError, "the database is closed"),
+            0,
+        ),
+        (
+            "A failed assertion",
+            failing_tool(
+                Reason::ToolOutputInvalid,
+                r#"field status is "down", expected it to equal "ok""#,
+            ),
             0,
         ),
         ("Some probes fail", some_probes, 0),

@@ -41,7 +41,7 @@ fn an_ended_login_has_one_warning_whenever_its_renewal_fails() {
             world.run_until(300).restart_tracker().run_until(600);
             log_in(&mut world);
 
-            assert_story(&mut world, "login that has ended", 600, 2);
+            assert_story(&mut world, "login has ended", 600, 2);
             let (headline, text) = &world.messages[0];
             assert!(headline.starts_with("WARNING"), "{headline}");
             assert!(text.contains("invalid_grant"), "{text}");

@@ -70,7 +70,7 @@ fn an_ended_login_warns_again_after_the_outage() {
 
     let expected = "WARNING CRITICAL RESOLVED WARNING";
     assert_eq!(outline(&world), expected, "{}", world.log);
-    assert!(world.messages[3].0.contains("login that has ended"));
+    assert!(world.messages[3].0.contains("login has ended"));
     let timeline = &world.incidents[&1].timeline;
     assert!(timeline.len() < 10, "{timeline:#?}");
 }

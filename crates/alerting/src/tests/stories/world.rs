@@ -109,6 +109,20 @@ impl World {
         self
     }
 
+    pub(super) fn with_call(mut self, tool: &str) -> Self {
+        for evaluator in self.fleet.evaluators.values_mut() {
+            let mut policy = evaluator.policy().clone();
+            policy.calls.push(verdict::Call {
+                tool: tool.to_owned(),
+                is_repeatable: true,
+            });
+            let witnesses = evaluator.panel().witnesses().to_vec();
+            *evaluator = verdict::Evaluator::new(policy, START);
+            evaluator.assign(witnesses, START);
+        }
+        self
+    }
+
     pub(super) fn run_until(&mut self, second: i64) -> &mut Self {
         while self.second < second {
             self.second += 1;
@@ -178,11 +192,12 @@ impl World {
                 let slot =
                     self.seed * 17 + (monitor * 23 + index * 60 / self.fleet.agents.len()) as u64;
                 let is_scheduled = now / 1000 % self.interval == slot % self.interval;
-                let is_asked = asks.iter().any(|ask| ask.agent == *agent);
+                let ask = asks.iter().find(|ask| ask.agent == *agent);
                 if is_scheduled && network.link != Link::Dead
-                    || is_asked && network.link == Link::Up
+                    || ask.is_some() && network.link == Link::Up
                 {
-                    let result = prober.probe(&network, (!is_scheduled).then_some(false), now);
+                    let confirms = ask.filter(|_| !is_scheduled).map(|ask| ask.with_calls);
+                    let result = prober.probe(&network, confirms, now);
                     prober.backlog.push(result);
                 }
                 if network.link != Link::Up {
