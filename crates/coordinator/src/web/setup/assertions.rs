@@ -13,13 +13,13 @@ const MAX_ROWS: usize = 8;
 /// The condition of a row that keeps an assertion which its fields cannot express.
 const KEEP: &str = "keep";
 const CONDITIONS: [(&str, &str); 7] = [
-    ("contains", "contains"),
-    ("not_contains", "does not contain"),
-    ("equals", "equals"),
-    ("min", "is at least"),
-    ("max", "is at most"),
-    ("exists", "exists"),
-    ("absent", "is absent"),
+    ("contains", "contain"),
+    ("not_contains", "not contain"),
+    ("equals", "equal"),
+    ("min", "be at least"),
+    ("max", "be at most"),
+    ("exists", "have the field"),
+    ("absent", "lack the field"),
 ];
 
 /// The names of the fields of one call's rows.
@@ -62,7 +62,7 @@ impl AssertionRows {
                 Some(values) if size <= *room => {
                     *room -= size;
                     names.fill(form, values);
-                    names.declare(form, "Remove this assertion");
+                    names.declare(form, "(remove)");
                 }
                 Some(_) | None => names.declare_in_words(form, assertion),
             }
@@ -74,7 +74,7 @@ impl AssertionRows {
             );
             form.content.warnings.push(text);
         }
-        self.new.declare(form, "No further assertion");
+        self.new.declare(form, "(choose)");
     }
 
     /// Returns the stored assertions with the changes in the rows.
@@ -174,11 +174,10 @@ impl Row {
     /// Adds the row. `none` is the label of the empty condition.
     fn declare(&'static self, form: &mut Form<'_>, none: &str) {
         let conditions = Input::Select(options([("", none)].into_iter().chain(CONDITIONS)));
-        let hint = "A field of the result's JSON, such as status.";
         form.row([
-            field(&self.field, "Page unless", Input::Text, hint).with_default("the text"),
-            field(&self.condition, "Condition", conditions, ""),
+            field(&self.condition, "The result must", conditions, ""),
             field(&self.value, "Value", Input::Text, ""),
+            field(&self.field, "JSON field", Input::Text, "").with_default("the text"),
         ]);
     }
 

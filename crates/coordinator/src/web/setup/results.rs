@@ -82,7 +82,7 @@ impl TrialResults {
             let hint = "Suggested from this result.";
             form.row([field(
                 name,
-                "Page unless the result",
+                "Require that the result",
                 Input::Checks(options.collect()),
                 hint,
             )]);
