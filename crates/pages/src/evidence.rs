@@ -1,7 +1,5 @@
 //! The evidence for a verdict: the agents' votes.
 
-use std::collections::BTreeSet;
-
 use api_types::failures::IncidentFailure;
 use api_types::incidents::IncidentWitness;
 use askama::Template;
@@ -10,7 +8,7 @@ use askama::filters::HtmlSafe;
 use crate::format::Text as _;
 use crate::state::{State, Stateful as _};
 
-/// The agents' votes, with a row for each region and a column for each provider.
+/// The agents' votes.
 #[derive(Template)]
 #[template(path = "parts/votes.html")]
 pub(crate) struct Votes<'a>(
@@ -33,16 +31,9 @@ impl Votes<'_> {
         crate::paths::vote(witness, self.2)
     }
 
-    fn regions(&self) -> BTreeSet<&str> {
-        self.0.iter().map(|witness| &*witness.region).collect()
-    }
-
-    fn providers(&self) -> BTreeSet<&str> {
-        self.0.iter().map(|witness| &*witness.provider).collect()
-    }
-
-    fn cell(&self, region: &str, provider: &str) -> Vec<&IncidentWitness> {
-        let is_here = |w: &&IncidentWitness| w.region == region && w.provider == provider;
-        self.0.iter().filter(is_here).collect()
+    fn by_place(&self) -> Vec<&IncidentWitness> {
+        let mut witnesses = Vec::from_iter(self.0);
+        witnesses.sort_by_key(|witness| (&witness.region, &witness.provider));
+        witnesses
     }
 }
