@@ -24,6 +24,7 @@ use api_types::status::Status;
 use api_types::transitions::Transition;
 use askama::Template;
 use model::MonitorDefinition;
+use model::internal::describe_assertion;
 use model::internal::{ToolReview, Widget, WidgetState};
 
 use crate::charts::{Chart, Histogram, RegionHistory, RoundTripHistory};
@@ -263,6 +264,16 @@ impl MonitorPage<'_> {
 
     fn spec(&self) -> Option<MonitorDefinition> {
         self.monitor.definition()
+    }
+
+    /// Returns the tool of each call, and its assertions in words.
+    fn calls(&self) -> Vec<(String, String)> {
+        let calls = self.spec().map(|spec| spec.calls.clone());
+        let described = calls.into_iter().flatten().map(|call| {
+            let requirements = call.expect.assertions.iter().map(describe_assertion);
+            (call.name, Vec::from_iter(requirements).join(", and "))
+        });
+        described.collect()
     }
 
     fn has_user_login(&self) -> bool {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{Incident, IncidentMember};
 use api_types::{FieldError, Lenient};
-use model::Step;
-use model::verdict::Flag;
+use model::verdict::{Flag, Verdict};
+use model::{Outcome, Step};
 
 use super::{MonitorView, Tab};
 use crate::format::Text as _;
@@ -28,11 +28,17 @@ impl MonitorView<'_> {
     pub(super) fn errors(&self) -> Vec<(ShownError, String)> {
         let mut errors = BTreeMap::<(Tone, ShownError), BTreeSet<&str>>::new();
         let mut opening_errors = BTreeMap::new();
+        let is_up = self.status.verdict.known() == Some(&Verdict::Up);
         for region in &self.status.regions {
             for probe in &region.agents {
                 let Some(detail) = &probe.detail else {
                     continue;
                 };
+                // The explanation of the verdict `up` has the notes of successful probes.
+                if is_up && probe.outcome.known() == Some(&Outcome::Ok) {
+                    continue;
+                }
+
                 let failed = self
                     .detail
                     .failed_probes
