@@ -202,8 +202,8 @@ impl<'a> Results<'a> {
         let all = self.probe.results.len();
         let place = |count: usize| match (count, all) {
             (1, 1) => self.probe.results[0].region.clone(),
-            _ if count == all => format!("all {all} locations"),
-            _ => format!("{count} of {all} locations"),
+            _ if count == all => format!("all {all} agents"),
+            _ => format!("{count} of {all} agents"),
         };
         let reasons = Vec::from_iter(self.reports().filter_map(|report| report.outcome.reason()));
         let reports = self.reports().count();

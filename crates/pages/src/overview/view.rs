@@ -74,6 +74,10 @@ pub struct OverviewView<'a> {
 }
 
 impl OverviewView<'_> {
+    fn has_new_row(&self) -> bool {
+        self.rows.iter().any(|row| row.is_new())
+    }
+
     fn total(&self) -> usize {
         self.selection.counts.iter().sum()
     }
