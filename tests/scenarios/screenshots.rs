@@ -215,6 +215,7 @@ fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
     let mut invalid = page("add-invalid", "/add");
     invalid["fill"] = json!({ "Server URL": "ftp://example.com" });
     invalid["press"] = json!("Try the server");
-    pages.extend([probe, trial, invalid]);
+    let form = pictured(page("monitor-form", "/monitors/docs/edit"), [1440, 1040]);
+    pages.extend([probe, trial, invalid, form]);
     pages
 }

@@ -127,11 +127,17 @@ pub(crate) const FASTER_DOCS_AGE: u64 = 8 * DAY + 4 * HOUR;
 /// Creates the monitors, channels, routes and the status page.
 pub(crate) async fn configure(site: &Site, network: &Network) {
     for (name, team, _) in SERVERS {
-        let spec = json!({
+        let mut spec = json!({
             "url": network::url(name), "max_agents": AGENTS.len(), "hosting": format!("{name}-cluster"),
             "labels": { "team": team }, "owner": format!("team-{team}"),
             "runbook": format!("https://wiki.example.com/runbooks/{name}"),
         });
+        if name == "docs" {
+            spec["calls"] = json!([{
+                "name": "echo", "arguments": { "status": "ok" },
+                "expect": { "assert": [{ "json_path": "$.status", "equals": "ok" }] },
+            }]);
+        }
         site.call("PUT", &format!("monitors/{name}"), &spec).await;
     }
     site.call("PUT", "channels/ops", &network.slack.channel())
@@ -189,6 +195,11 @@ pub(crate) fn tools(server: &str, has_drifted: bool) -> Vec<Value> {
             &create[..=usize::from(has_drifted)],
         ),
     ];
+    if server == "docs" {
+        let mut echo = tool("echo", "Returns its arguments.", &["status"]);
+        echo["name"] = json!("echo");
+        tools.push(echo);
+    }
     if !has_drifted {
         tools.push(tool("archive", "Archives a record.", &["id"]));
     }
