@@ -62,8 +62,8 @@ pub(crate) fn is_about_path(incident: &Incident) -> bool {
     is_path(incident.reason.as_deref(), incident.scope.as_deref())
 }
 
-/// Returns whether traces can explain an incident. Those that all reach one address explain only a
-/// delay, a loss or a stall.
+/// Returns whether traces can explain an incident. Those that all reach one address with the same
+/// MTU explain only a delay, a loss or a stall.
 fn has_finding(traces: &TraceComparison, incident: &Incident) -> bool {
     let reason = incident
         .reason
@@ -75,7 +75,10 @@ fn has_finding(traces: &TraceComparison, incident: &Incident) -> bool {
     let target = known().next().map(|trace| trace.target);
     let all_arrive =
         known().all(|trace| trace.end == TraceEnd::Reached && Some(trace.target) == target);
-    !(is_prompt_error && target.is_some() && all_arrive) || is_about_path(incident)
+    let mtus = BTreeSet::from_iter(known().filter_map(|trace| trace.mtu));
+    let are_alike = target.is_some() && all_arrive && mtus.len() <= 1;
+
+    !(is_prompt_error && are_alike) || is_about_path(incident)
 }
 
 impl Context {
@@ -188,6 +191,32 @@ mod tests {
             "timeline": [], "timeline_dropped": 0,
     }))
     .unwrap()
+    }
+
+    #[test]
+    fn traces_are_omitted_only_if_they_cannot_explain_the_error() {
+        let agent = |target: &str, end: &str, mtu: u32| {
+            let trace = json!({
+                "target": target, "protocol": "tcp", "end": end, "mtu": mtu, "hops": [], "elapsed_us": 1,
+            });
+            json!({ "agent": "a", "region": "r", "provider": "p", "failing": true, "trace": trace })
+        };
+        let (address, other_address) = ("192.0.2.1:443", "192.0.2.2:443");
+
+        for (reason, failing, expected) in [
+            ("tcp_reset", agent(address, "reached", 1500), false),
+            ("tls_timeout", agent(address, "reached", 1500), true),
+            ("tcp_reset", agent(address, "unreachable", 1500), true),
+            ("tcp_reset", agent(other_address, "reached", 1500), true),
+            ("tcp_reset", agent(address, "reached", 1400), true),
+        ] {
+            let agents = [&failing, &agent(address, "reached", 1500)];
+            let traces = json!({ "summary": "", "agents": agents });
+            let traces = serde_json::from_value(traces).unwrap();
+
+            let is_shown = has_finding(&traces, &incident(reason, &["docs"]));
+            assert_eq!(is_shown, expected, "{reason}: {failing}");
+        }
     }
 
     #[test]
