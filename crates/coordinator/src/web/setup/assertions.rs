@@ -144,12 +144,21 @@ impl Row {
         (is_plain && is_offered && row.assertion().as_ref() == Ok(assertion)).then_some(row)
     }
 
+    /// Returns the field that the row is about. After "have the field", people type it as the value.
+    fn subject(&self) -> &str {
+        match (self.condition.as_str(), self.field.as_str()) {
+            ("exists" | "absent", "") => self.value.trim(),
+            (_, field) => field,
+        }
+    }
+
     fn assertion(&self) -> Result<Assertion, String> {
-        let mut fields = match self.field.as_bytes().first() {
+        let subject = self.subject();
+        let mut fields = match subject.as_bytes().first() {
             None => json!({ "path": TEXT_PATH }),
-            Some(b'$') => json!({ "path": self.field }),
-            Some(b'[') => json!({ "json_path": format!("${}", self.field) }),
-            Some(_) => json!({ "json_path": format!("$.{}", self.field) }),
+            Some(b'$') => json!({ "path": subject }),
+            Some(b'[') => json!({ "json_path": format!("${subject}") }),
+            Some(_) => json!({ "json_path": format!("$.{subject}") }),
         };
         match self.condition.as_str() {
             "exists" => fields["exists"] = true.into(),
@@ -216,6 +225,25 @@ fn json_or_text(text: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_field_that_must_exist_can_follow_its_condition() {
+        for (condition, value, field, exists) in [
+            ("exists", "status", "", true),
+            ("absent", " status ", "", false),
+            ("exists", "left from another condition", "status", true),
+        ] {
+            let row = Row {
+                field: field.to_owned(),
+                condition: condition.to_owned(),
+                value: value.to_owned(),
+            };
+
+            let expected = json!({ "json_path": "$.status", "exists": exists });
+            let expected: Assertion = serde_json::from_value(expected).unwrap();
+            assert_eq!(row.assertion(), Ok(expected));
+        }
+    }
 
     #[test]
     fn a_row_is_used_only_if_it_expresses_the_whole_assertion() {
