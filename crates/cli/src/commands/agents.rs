@@ -66,7 +66,7 @@ enum AgentsCommand {
     /// Count an agent's results again after `parallax agents` has shown it as quarantined or locked
     Confirm(AgentArgs),
     /// List the agents that are safe to upgrade now, one per line. These run a different build than
-    /// the coordinator, and few enough are listed that every monitor keeps the witnesses it needs
+    /// the coordinator, and few enough are listed that every monitor keeps its quorum
     Upgrades {
         #[command(flatten)]
         output: DataFormat,
