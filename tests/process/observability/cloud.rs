@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use support::rig::Rig;
 use support::tsdb::{Kind, Tsdb};
 use support::wait;
@@ -86,6 +86,19 @@ async fn until_counted(prometheus: Prometheus, selector: &str, count: usize) {
     .await;
 }
 
+/// Waits until the agent of a region has reported another probe of [`MONITOR`].
+async fn until_probed_again(rig: &Rig, name: &str) {
+    let last_probe = |status: &Value| {
+        let regions = status["regions"].as_array().unwrap();
+        let region = regions.iter().find(|region| region["region"] == name);
+        region.unwrap()["agents"][0]["probe_at"].clone()
+    };
+    let route = format!("monitors/{MONITOR}/status");
+    let before = last_probe(&rig.get(&route).await);
+    rig.until(&route, 60, |status| last_probe(status) != before)
+        .await;
+}
+
 async fn assert_series_fit(prometheus: Prometheus, when: &str) {
     let all = prometheus
         .numbers(r#"count(last_over_time({job!=""}[1h]))"#)
@@ -147,7 +160,9 @@ async fn sixty_monitors_in_four_regions_fit_and_fill_the_panels() {
     .await;
     assert_series_fit(prometheus, "healthy").await;
 
-    // A rate needs a second upload of latencies, which an agent sends when it stops.
+    // A rate needs a second upload of latencies, which an agent sends when it stops. That upload is
+    // empty unless the agent has probed since the first.
+    until_probed_again(&rig, REGIONS[REGIONS.len() - 1]).await;
     let (agent, _names) = agents.pop().unwrap();
     assert!(agent.terminate().await.success());
     site.server.script(|script| script.status = Some(502));
