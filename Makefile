@@ -296,8 +296,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.8.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := 14b707ab9b65
+# The commit of release 0.9.0. The arguments are those of `doc`, so both use the same dependencies.
+RELEASE := c6af31fe987a
 semver: rocksdb
 	@scripts/prepare.sh jq:jq
 	@scripts/cargo-tools.sh $(TOOLS) semver-checks

@@ -51,7 +51,7 @@ spec:
 
 {{/* Returns the validated values with their defaults. */}}
 {{- define "parallax-hooks.values" -}}
-{{- $defaults := dict "url" "" "image" "parallax-cli:0.9.0" "imagePullSecrets" list "wait" "2m" "consecutive" 3
+{{- $defaults := dict "url" "" "image" "parallax-cli:0.10.0" "imagePullSecrets" list "wait" "2m" "consecutive" 3
   "args" list "env" list "monitor" "" "register" true "version" .Chart.AppVersion "gate" false "monitorArgs" list
   "api" "" "secret" "parallax" "privateCa" false "deadlineSeconds" 1200 "podLabels" dict "podSpec" dict -}}
 {{- $values := deepCopy $defaults -}}
