@@ -6,22 +6,57 @@ use super::Assertion;
 use super::condition::Condition;
 
 /// Parts of a text that only an error is expected to have.
-const ERROR_WORDS: [&str; 14] = [
+const ERROR_WORDS: &[&str] = &[
     "error",
     "exception",
     "fail",
     "invalid",
     "unknown",
-    "not found",
-    "no such",
     "missing",
     "denied",
     "refused",
     "unavailable",
     "unable",
     "cannot",
-    "could not",
+    "forbidden",
+    "unauthorized",
+    "unauthorised",
+    "unauthenticated",
+    "unsupported",
+    "unrecognized",
+    "unrecognised",
+    "unexpected",
+    "unreachable",
+    "illegal",
+    "incorrect",
+    "malformed",
+    "insufficient",
+    "rejected",
+    "expired",
+    "exceed",
+    "required",
+    "conflict",
+    "timeout",
+    "timed out",
+    "bad request",
+    "already exists",
+    "out of range",
+    "out of bounds",
+    "by zero",
+    "rate limit",
 ];
+
+/// Whole words that deny or demand something, as in "does not exist", "no such" and "must be positive".
+const DENIALS: [&str; 4] = ["no", "not", "must", "too"];
+
+fn reads_like_error(text: &str) -> bool {
+    let text = text.to_ascii_lowercase().replace("n't", " not");
+    let mut words = text.split_whitespace();
+    let is_phrase = words.clone().nth(1).is_some();
+
+    ERROR_WORDS.iter().any(|word| text.contains(word))
+        || is_phrase && words.any(|word| DENIALS.contains(&word))
+}
 
 /// Returns whether an assertion requires the result to be an error. `member` is the JSON member that
 /// reports the result's error, if it has one.
@@ -35,10 +70,6 @@ pub fn demands_error(assertion: &Assertion, member: Option<&str>) -> bool {
     };
     let is_about_member = member.is_some_and(selects);
     let is_about_message = is_about_member || selects("error") || selects("errors");
-    let reads_like_error = |text: &str| {
-        let text = text.to_ascii_lowercase();
-        ERROR_WORDS.iter().any(|word| text.contains(word))
-    };
 
     conditions.all.iter().any(|condition| match condition {
         Condition::Contains(part) => is_about_message || reads_like_error(part),
@@ -53,4 +84,44 @@ pub fn demands_error(assertion: &Assertion, member: Option<&str>) -> bool {
         | Condition::EqualsPath(_)
         | Condition::MinPath(_) => false,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn demands(part: &str) -> bool {
+        let assertion = json!({ "path": "$.content[0].text", "contains": part });
+        demands_error(&serde_json::from_value(assertion).unwrap(), None)
+    }
+
+    /// The messages are those of PostgreSQL, `strerror`, Python and RFC 9110.
+    #[test]
+    fn common_error_messages_demand_an_error() {
+        for part in [
+            "does not exist",
+            "doesn't exist",
+            "already exists",
+            "No such file",
+            "Operation not permitted",
+            "Connection timed out",
+            "must be positive",
+            "index out of range",
+            "division by zero",
+            "Not Found",
+            "Forbidden",
+            "Too Many Requests",
+        ] {
+            assert!(demands(part), "{part}");
+        }
+    }
+
+    #[test]
+    fn parts_of_working_results_do_not() {
+        for part in ["user", "user 0", "no", "3 notes", "tool list", "exists"] {
+            assert!(!demands(part), "{part}");
+        }
+    }
 }
