@@ -9,12 +9,17 @@ TOOLS ?= $(CACHE)/tools
 export PATH := $(TOOLS)/bin:$(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin:/usr/sbin:/sbin
 
 # ccache keeps the C and C++ objects of aws-lc and the bundled RocksDB when Cargo rebuilds them.
+CCACHE_DIR ?= $(CACHE)/ccache
+CCACHE_MAXSIZE ?= 2G
 ifneq ($(shell command -v ccache),)
 export CC := ccache cc
 export CXX := ccache c++
-export CCACHE_DIR ?= $(CACHE)/ccache
-export CCACHE_MAXSIZE ?= 2G
+export CCACHE_DIR CCACHE_MAXSIZE
 endif
+# Expanded when a recipe runs, after `prepare-build` may have installed ccache. Cargo compiles the C
+# code again if CC changes, so the first build must have the same value as the next.
+CCACHE_ENV = $(if $(shell command -v ccache),$(if $(filter command,$(origin CC)),,CC='ccache cc') \
+  $(if $(filter command,$(origin CXX)),,CXX='ccache c++') CCACHE_DIR='$(CCACHE_DIR)' CCACHE_MAXSIZE=$(CCACHE_MAXSIZE))
 
 # `auto` links conda-forge's prebuilt RocksDB if micromamba can install it, and is otherwise `unity`.
 # `unity` compiles the copy in the librocksdb-sys crate quickly and without optimisation. `bundled`
@@ -32,7 +37,7 @@ ROCKSDB_ENV_unity = ROCKSDB_LIB_DIR=$(UNITY)/lib ROCKSDB_STATIC=1
 ROCKSDB_ENV_auto = $(or $(shell [ ! -e $(PREBUILT)/complete ] || echo ROCKSDB_LIB_DIR=$(PREBUILT)/lib),$(if $(UNITY_FITS),$(ROCKSDB_ENV_unity)))
 # aws-lc spends about 80 ms in each process on a seed from CPU jitter, and the tests start thousands of
 # processes. Development builds take the seed from the kernel instead.
-BUILD_ENV = $(ROCKSDB_ENV) $(if $(filter ci,$(PROFILE)),AWS_LC_SYS_NO_JITTER_ENTROPY=1)
+BUILD_ENV = $(CCACHE_ENV) $(ROCKSDB_ENV) $(if $(filter ci,$(PROFILE)),AWS_LC_SYS_NO_JITTER_ENTROPY=1)
 cargo = $(BUILD_ENV) $(CARGO)
 # `make env` may have exported these in the calling shell.
 unexport ROCKSDB_LIB_DIR ROCKSDB_STATIC AWS_LC_SYS_NO_JITTER_ENTROPY
@@ -130,7 +135,6 @@ probe:
 
 run:
 	@scripts/run.sh --check
-	@scripts/prepare.sh
 	@$(MAKE) --no-print-directory build PROGRAMS="parallax parallax-coordinator"
 	@exec scripts/run.sh "$(BIN)"
 
@@ -145,7 +149,6 @@ CLUSTER ?=
 CLUSTER_ERROR = $(if $(filter-out 1 2 3 4 5 6 7 8 9,$(CLUSTER))$(word 2,$(CLUSTER)),$(error CLUSTER: "$(CLUSTER)" is not \
   valid; use a number of replicas from 1 to 9, or omit it for one coordinator without PostgreSQL))
 
-# `build` runs in a second make so that it finds a ccache that `prepare` has just installed.
 up:
 	@$(CLUSTER_ERROR)scripts/prepare.sh $(if $(CLUSTER),initdb:postgresql)
 	@$(MAKE) --no-print-directory build
@@ -160,8 +163,9 @@ down:
 
 # --- Building
 
+# The output of `make env` must consist only of its variables.
 prepare-build:
-	@scripts/prepare.sh
+	@scripts/prepare.sh >&2
 
 prepare: prepare-build
 	@scripts/cargo-tools.sh $(TOOLS) fmt clippy
@@ -181,7 +185,8 @@ prepare-test:
 prepare-lint: prepare
 	@scripts/prepare.sh npm:npm python3:python3 shellcheck:shellcheck
 
-rocksdb:
+# Every target that links RocksDB depends on this one. Even the prebuilt library needs libclang.
+rocksdb: prepare-build
 ifeq ($(ROCKSDB),auto)
 	@$(if $(UNITY_FITS),[ -e $(UNITY)/complete ] ||) scripts/prebuilt-rocksdb.sh $(ROCKSDB_VERSION) $(PREBUILT)
 	@$(if $(UNITY_FITS),[ -e $(PREBUILT)/complete ] || scripts/unity-rocksdb.sh $(UNITY))
@@ -201,7 +206,6 @@ where:
 
 env: rocksdb
 	@echo "export PARALLAX_REVISION=$(PARALLAX_REVISION) $(BUILD_ENV)"
-	@[ -z "$(CCACHE_DIR)" ] || echo "export CC='$(CC)' CXX='$(CXX)' CCACHE_DIR='$(CCACHE_DIR)'"
 
 tools:
 	@scripts/cargo-tools.sh $(TOOLS) nextest

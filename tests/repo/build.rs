@@ -21,6 +21,54 @@ fn packages(selection: &str) -> BTreeSet<String> {
     text.lines().map(|line| line.replace(" (*)", "")).collect()
 }
 
+/// Returns the commands that make would run, without running them.
+fn planned_commands(arguments: &[&str]) -> String {
+    let output = Command::new("make")
+        .current_dir(root())
+        .arg("--dry-run")
+        .args(arguments)
+        .env_remove("MAKEFLAGS")
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns whether a command installs everything that the coordinator's build needs.
+fn installs_build_packages(command: &str) -> bool {
+    command.starts_with("scripts/prepare.sh") && !command.contains("--cli")
+}
+
+/// RocksDB's bindings need libclang, which `make probe` does not install.
+#[test]
+fn targets_install_packages_before_they_compile_the_coordinator() {
+    for arguments in [
+        &["build"][..],
+        &["build", "PROGRAMS=parallax-coordinator"],
+        &["build", "ROCKSDB=bundled"],
+        &["clippy"],
+        &["doc"],
+        &["generate"],
+        &["kill-cycles"],
+    ] {
+        let commands = planned_commands(arguments);
+        let first = commands.lines().next().unwrap();
+        assert!(installs_build_packages(first), "{arguments:?}: {commands}");
+    }
+}
+
+#[test]
+fn building_only_the_cli_or_the_agent_installs_no_more_than_they_need() {
+    for programs in ["PROGRAMS=parallax", "PROGRAMS=parallax-agent"] {
+        let commands = planned_commands(&["build", programs]);
+        assert!(!commands.contains("scripts/"), "{commands}");
+    }
+
+    let commands = planned_commands(&["probe", "TARGET=https://mcp.example.com/mcp"]);
+    assert!(commands.contains("scripts/prepare.sh --cli"), "{commands}");
+    assert!(!commands.lines().any(installs_build_packages), "{commands}");
+}
+
 /// Otherwise `make run` and `make test CRATE=NAME` compile the dependencies again.
 #[test]
 fn every_selection_has_the_features_of_the_workspace() {
