@@ -55,7 +55,7 @@ async fn an_unchecked_assertion_promotes_no_gate_and_allows_no_guarded_call() {
     let url = serve().await;
     let rig = Rig::start(&[]).await;
     let _agent = rig.agent("eu-1", "eu/a", &ALLOW).await;
-    let guard = json!({ "assert": [{ "json_path": "$[0].a", "equals": 1 }] });
+    let guard = json!({ "assert": [{ "json_path": "$[*].a", "equals": 1 }] });
     // The second call would fail the probe.
     let calls =
         json!([{ "name": "rows", "expect": guard }, { "name": "write", "idempotent": false }]);
@@ -86,7 +86,7 @@ async fn costly_servers_and_paths_do_not_keep_an_outage_from_paging() {
     let repeated = format!("$.lists{}", "[0,0,0,0,0,0,0,0,0,0]".repeat(9));
     let limits = [
         ("lists", repeated.as_str(), "2000000 steps"),
-        ("rows", "$[0].a", "300000 values"),
+        ("rows", "$[*].a", "300000 values"),
     ];
     for (tool, path, _) in limits {
         let assertion = json!({ "json_path": path, "equals": 1 });

@@ -4,6 +4,8 @@
 
 #[path = "cli/api.rs"]
 mod api;
+#[path = "cli/sessions.rs"]
+mod sessions;
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener};

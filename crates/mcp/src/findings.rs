@@ -13,6 +13,7 @@ use model::{
 use crate::call_result::CallResult;
 use crate::limits::MAX_DETAIL_CHARS;
 use crate::listing::{Collector, Listing};
+use crate::plan::Plan;
 use crate::quota::QuotaLog;
 use crate::sequence::evidence::RawResponse;
 
@@ -184,6 +185,15 @@ pub const fn untimed(findings: &Findings) -> Duration {
 pub fn unchecked_tools(findings: &Findings) -> Vec<String> {
     let names = findings.unchecked_tools.iter();
     names.map(|name| model::text::line(name, 128)).collect()
+}
+
+/// Describes a limit of the prober that stopped a check which could have failed the probe.
+#[must_use]
+pub fn undecided_check(findings: &Findings, plan: &Plan) -> Option<String> {
+    let checks = findings.checks.iter();
+    let mut decisive = checks.filter(|(id, _)| plan.severity(**id) == Severity::Fail);
+    let (detail, _) = decisive.find_map(|(_, state)| state.not_checked.as_ref())?;
+    Some(detail.clone())
 }
 
 impl Findings {

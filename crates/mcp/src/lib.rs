@@ -55,7 +55,7 @@ mod valid_schemas;
 pub mod internal {
     pub use crate::additions::{Addition, Part};
     pub use crate::call_result::{CallResult, PlainError, take_call_results};
-    pub use crate::findings::{exempt_legacy_clients, unchecked_tools, untimed};
+    pub use crate::findings::{exempt_legacy_clients, unchecked_tools, undecided_check, untimed};
     pub use crate::json_text::JsonText;
     pub use crate::listing::names_hash;
     pub use crate::negotiate::LISTS_BOTH_ERAS;

@@ -8,6 +8,7 @@ pub(crate) mod budget;
 pub(crate) mod check;
 mod condition;
 pub(crate) mod demands;
+mod large_text;
 mod origin;
 pub(crate) mod path;
 mod result_json;

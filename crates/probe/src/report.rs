@@ -8,7 +8,7 @@ use auth::Refusal;
 use dial::internal::AddressLog;
 use mcp::internal::{
     QuotaLog, RawResponse, sent_arguments, stated_quota, take_call_results, take_failing_response,
-    unchecked_tools, untimed,
+    unchecked_tools, undecided_check, untimed,
 };
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
 use model::internal::response::{Captured, url_secrets};
@@ -61,8 +61,26 @@ pub struct Readings {
     pub results: CallResults,
     /// The tools whose results a limit of the prober kept from being checked.
     pub unchecked_tools: Vec<String>,
+    /// Describes a limit of the prober that stopped a check which could have failed the probe.
+    pub undecided_check: Option<String>,
     /// Where the redirect that failed the probe leads, without the query's values and without secrets.
     pub redirect: Option<url::Url>,
+}
+
+impl Readings {
+    /// Makes a success inconclusive if a check that could have failed it was not made.
+    ///
+    /// A single probe must not pass on less than it was asked to check. A monitor's probes stay degraded,
+    /// because they still show that the server responds.
+    pub fn require_checks(&self, report: &mut Report) {
+        if let Some(detail) = &self.undecided_check
+            && report.outcome.reason().is_none()
+        {
+            let reason = model::Reason::BudgetExceeded;
+            report.outcome = Outcome::Inconclusive { reason };
+            report.summary = format!("inconclusive: {reason}: {detail}");
+        }
+    }
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -157,6 +175,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         addresses: facts.addresses,
         untimed: untimed(&findings),
         unchecked_tools: unchecked_tools(&findings),
+        undecided_check: undecided_check(&findings, &plan),
         results: CallResults::new(
             take_call_results(&mut findings),
             &plan.url,

@@ -178,6 +178,7 @@ impl Core {
                 survey, readings, ..
             } = run_probe(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
+            readings.require_checks(&mut report);
             crate::probe_proxy::add_hint(&mut report);
             let mut offered = TrialTools::default();
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {

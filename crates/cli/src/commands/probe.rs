@@ -330,6 +330,8 @@ impl Prober {
         } else {
             None
         };
+        readings.require_checks(&mut report);
+
         let mut document = Document::new(report);
         document.tools = tools;
         document.widgets = widgets;

@@ -17,6 +17,8 @@ const SHARED_STEPS: u64 = 10_000_000;
 const MIN_STEPS: u64 = 2_000;
 /// Reading this much text takes about as long as visiting a value.
 const BYTES_PER_STEP: usize = 32;
+/// Parsing this much JSON takes about as long as visiting a value.
+const PARSED_BYTES_PER_STEP: usize = 16;
 /// The memory of a probe's captured values with all their copies, in the units of [`json::BUDGET`].
 const CAPTURED_VALUES: u64 = 150_000;
 const BYTES_PER_VALUE: usize = 100;
@@ -30,7 +32,7 @@ pub enum OverLimit {
     /// Earlier paths have left too few steps.
     #[error("it exceeds its share of the limit of {SHARED_STEPS} steps for all paths")]
     SharedSteps,
-    /// The JSON in a result's text is too large to parse.
+    /// The part of a result's text that a path needs is too large to parse.
     #[error("the JSON exceeds the limit of {} values", json::BUDGET)]
     JsonValues,
     /// The captured values would take too much memory.
@@ -107,6 +109,11 @@ impl Meter {
     /// Charges for reading a text once.
     pub(super) fn charge_text(&self, text: &str) -> Result<(), OverLimit> {
         self.charge((text.len() / BYTES_PER_STEP) as u64)
+    }
+
+    /// Charges for parsing a JSON text.
+    pub(super) fn charge_parse(&self, text: &str) -> Result<(), OverLimit> {
+        self.charge((text.len() / PARSED_BYTES_PER_STEP) as u64)
     }
 
     /// Returns the JSON text of a value.

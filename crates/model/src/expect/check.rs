@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::budget::{Meter, OverLimit, PathBudget};
-use super::condition::{Conditions, Violation};
+use super::condition::Conditions;
+use super::path::Json;
 use super::result_json::ResultJson;
 use super::{Assertion, words};
 
@@ -31,23 +32,21 @@ pub fn check_result(assertions: &[Assertion], result: &Value, budget: &mut PathB
 #[must_use]
 pub fn check_body(assertions: &[Assertion], body: &Value, budget: &mut PathBudget) -> Checked {
     check(assertions, budget, |conditions, meter| {
-        conditions.violation(body, meter)
+        conditions.violation(Json::Tree(body), meter)
     })
 }
 
-fn check<'a>(
-    assertions: &'a [Assertion],
+fn check(
+    assertions: &[Assertion],
     budget: &mut PathBudget,
-    find_violation: impl Fn(&Conditions<'a>, &Meter) -> Result<Option<Violation<'a>>, OverLimit>,
+    find_violation: impl Fn(&Conditions<'_>, &Meter) -> Result<Option<String>, OverLimit>,
 ) -> Checked {
     let mut not_checked = None;
     for (index, assertion) in assertions.iter().enumerate() {
         let conditions = assertion.conditions();
         match budget.run(|meter| find_violation(&conditions, meter)) {
             Ok(None) => {}
-            Ok(Some(violation)) => {
-                return Checked::Failed(words::violation(&conditions, &violation));
-            }
+            Ok(Some(violation)) => return Checked::Failed(violation),
             Err(limit) => not_checked = not_checked.or(Some((index + 1, limit))),
         }
     }

@@ -4,10 +4,12 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::JsonPath;
 use super::budget::{Meter, OverLimit};
-use super::path::equal;
+use super::large_text::{MIN_PART_BUDGET, compact};
+use super::path::{Json, Scope, Subtree, equal};
 use super::result_json::ResultJson;
+use super::{JsonPath, words};
+use crate::json;
 
 /// The conditions that each value at a path must meet.
 pub(super) struct Conditions<'a> {
@@ -45,62 +47,121 @@ pub(super) enum Violation<'a> {
     NoJson(&'a Value),
     /// The path selects nothing. The value is the nearest one that would enclose it.
     Missing(&'a Value),
+    /// The path selects nothing, and the value that would enclose it is too large to describe.
+    MissingFromLarge,
     /// A selected value does not meet the condition.
     Unmet(Condition<'a>, &'a Value),
 }
 
-impl<'a> Conditions<'a> {
-    /// Returns the first violation in a tool's result.
+impl Conditions<'_> {
+    /// Describes the first violation in a tool's result.
     pub(super) fn violation_in_result(
         &self,
-        json: &'a ResultJson<'_>,
+        json: &ResultJson<'_>,
         meter: &Meter,
-    ) -> Result<Option<Violation<'a>>, OverLimit> {
+    ) -> Result<Option<String>, OverLimit> {
         match self.document {
-            Document::Whole => self.violation(json.result, meter),
+            Document::Whole => self.violation(Json::Tree(json.result), meter),
             Document::Json => match json.document(self.path, meter)? {
                 Some(document) => self.violation(document, meter),
-                None => Ok(Some(Violation::NoJson(json.result))),
+                None => Ok(Some(self.describe(&Violation::NoJson(json.result)))),
             },
         }
     }
 
-    /// Returns the first violation in `document`.
+    /// Describes the first violation in `document`.
     pub(super) fn violation(
         &self,
-        document: &'a Value,
+        document: Json<'_, '_>,
         meter: &Meter,
-    ) -> Result<Option<Violation<'a>>, OverLimit> {
-        let found = self.path.all(document, meter)?;
+    ) -> Result<Option<String>, OverLimit> {
+        match document.scope(self.path, 0, meter)? {
+            Scope::Tree(tree) => self.violation_in_tree(&tree, document, meter),
+            Scope::Large(text) => self.violation_in_large(text, meter),
+            Scope::Missing(_) if self.all.contains(&Condition::Absent) => Ok(None),
+            Scope::Missing(enclosing) => {
+                let enclosing = json::parse_within(enclosing.as_bytes(), MIN_PART_BUDGET);
+                let violation = enclosing.as_ref().map(Violation::Missing);
+                let violation = violation.unwrap_or(Violation::MissingFromLarge);
+                Ok(Some(self.describe(&violation)))
+            }
+        }
+    }
+
+    fn violation_in_tree(
+        &self,
+        tree: &Subtree<'_>,
+        document: Json<'_, '_>,
+        meter: &Meter,
+    ) -> Result<Option<String>, OverLimit> {
+        let found = tree.all(meter)?;
+        let unmet =
+            |condition, index: usize| self.describe(&Violation::Unmet(condition, found[index]));
         if self.all.contains(&Condition::Absent) {
-            let present = |value| Violation::Unmet(Condition::Absent, value);
-            return Ok(found.first().copied().map(present));
+            return Ok((!found.is_empty()).then(|| unmet(Condition::Absent, 0)));
         }
         if found.is_empty() {
-            let enclosing = self.path.enclosing(document, meter);
-            return Ok(Some(Violation::Missing(enclosing)));
+            return Ok(Some(
+                self.describe(&Violation::Missing(tree.enclosing(meter))),
+            ));
         }
 
         let mut first: Option<(usize, Condition<'_>)> = None;
         for condition in &self.all {
             let before = first.map_or(found.len(), |(index, _)| index);
-            match condition.first_violator(&found[..before], document, meter) {
+            match condition.first_violator(&found[..before], document, tree.size(), meter) {
                 Ok(Some(index)) => first = Some((index, *condition)),
                 Err(limit) if first.is_none() => return Err(limit),
                 // A violation is certain even if the search for an earlier one is too costly.
                 Ok(None) | Err(_) => {}
             }
         }
-        Ok(first.map(|(index, condition)| Violation::Unmet(condition, found[index])))
+        Ok(first.map(|(index, condition)| unmet(condition, index)))
+    }
+
+    fn violation_in_large(&self, text: &str, meter: &Meter) -> Result<Option<String>, OverLimit> {
+        for condition in &self.all {
+            if !condition.holds_for_large(text, meter)? {
+                let quoted = Value::from(text);
+                return Ok(Some(self.describe(&Violation::Unmet(*condition, &quoted))));
+            }
+        }
+        Ok(None)
+    }
+
+    fn describe(&self, violation: &Violation<'_>) -> String {
+        words::violation(self, violation)
     }
 }
 
 impl Condition<'_> {
-    /// Returns the index of the first of `values` that does not meet the condition.
+    /// Returns whether an array or an object that is too large for a tree meets the condition.
+    fn holds_for_large(self, text: &str, meter: &Meter) -> Result<bool, OverLimit> {
+        // A tree sorts its members, so only a tree can show whether a text that spans them occurs.
+        let contains = |part: &str| {
+            if part.contains(['{', ',', '}']) {
+                return Err(OverLimit::JsonValues);
+            }
+            Ok(compact(text, meter)?.contains(part))
+        };
+
+        match self {
+            Self::Exists => Ok(true),
+            Self::Absent | Self::Min(_) | Self::Max(_) | Self::MinPath(_) => Ok(false),
+            Self::Equals(expected) if json::weight(expected).0 < MIN_PART_BUDGET => Ok(false),
+            Self::Equals(_) | Self::EqualsPath(_) => Err(OverLimit::JsonValues),
+            Self::Contains(part) => contains(part),
+            Self::NotContains(part) => Ok(!contains(part)?),
+        }
+    }
+
+    /// Returns the index of the first of `values` that does not meet the condition. `held` is the size
+    /// of their scope.
     fn first_violator(
         self,
         values: &[&Value],
-        document: &Value,
+        document: Json<'_, '_>,
+        held: u32,
         meter: &Meter,
     ) -> Result<Option<usize>, OverLimit> {
         let unless = |holds: &dyn Fn(&Value) -> Result<bool, OverLimit>| {
@@ -121,14 +182,24 @@ impl Condition<'_> {
             Self::NotContains(part) => unless(&|value| Ok(!contains(value, part, meter)?)),
             Self::Min(min) => unless(&|value| Ok(value.as_f64().is_some_and(|found| found >= min))),
             Self::Max(max) => unless(&|value| Ok(value.as_f64().is_some_and(|found| found <= max))),
-            Self::EqualsPath(path) => match path.first(document, meter)? {
-                Some(other) => Condition::Equals(other).first_violator(values, document, meter),
-                None => unless(&|_| Ok(false)),
-            },
-            Self::MinPath(path) => match path.first(document, meter)?.and_then(Value::as_f64) {
-                Some(min) => Self::Min(min).first_violator(values, document, meter),
-                None => unless(&|_| Ok(false)),
-            },
+            Self::EqualsPath(path) | Self::MinPath(path) => {
+                let scope = document.scope(path, held, meter)?;
+                let other = match &scope {
+                    Scope::Tree(tree) => tree.first(meter)?,
+                    Scope::Missing(_) => None,
+                    Scope::Large(_) => return Err(OverLimit::JsonValues),
+                };
+
+                let condition = if matches!(self, Self::MinPath(_)) {
+                    other.and_then(Value::as_f64).map(Condition::Min)
+                } else {
+                    other.map(Condition::Equals)
+                };
+                match condition {
+                    Some(condition) => condition.first_violator(values, document, held, meter),
+                    None => unless(&|_| Ok(false)),
+                }
+            }
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod compare;
 mod parse;
+mod scope;
 mod select;
 mod syntax;
 
@@ -22,6 +23,7 @@ use super::budget::{Meter, OverLimit, PathBudget};
 use crate::flow::MAX_CAPTURE_BYTES;
 use crate::instance::MAX_NAME;
 pub(super) use compare::equal;
+pub(super) use scope::{Json, Scope, Subtree};
 use select::Evaluator;
 use syntax::Segment;
 
@@ -64,7 +66,7 @@ impl JsonPath {
         document: &'v Value,
         meter: &Meter,
     ) -> Result<Vec<&'v Value>, OverLimit> {
-        Evaluator::new(document, meter).all(&self.segments(), document)
+        Evaluator::new(Some(document), meter).all(&self.segments(), document)
     }
 
     /// Returns the first selected value, without looking for others.
@@ -73,21 +75,7 @@ impl JsonPath {
         document: &'v Value,
         meter: &Meter,
     ) -> Result<Option<&'v Value>, OverLimit> {
-        Evaluator::new(document, meter).first(&self.segments(), document)
-    }
-
-    /// Returns the value of the longest start of the path that selects one. Returns the document for a
-    /// path that searches, or if the meter runs out.
-    pub(super) fn enclosing<'v>(&self, document: &'v Value, meter: &Meter) -> &'v Value {
-        let segments = self.segments();
-        if segments.iter().any(Segment::searches) {
-            return document;
-        }
-
-        let evaluator = Evaluator::new(document, meter);
-        let mut starts = (1..segments.len()).rev().map(|end| &segments[..end]);
-        let found = starts.find_map(|start| evaluator.first(start, document).transpose());
-        found.and_then(Result::ok).unwrap_or(document)
+        Evaluator::new(Some(document), meter).first(&self.segments(), document)
     }
 
     /// Parses the query again, because a coordinator stores many paths and evaluates none.

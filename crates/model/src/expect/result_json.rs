@@ -6,6 +6,8 @@ use serde_json::Value;
 
 use super::JsonPath;
 use super::budget::{Meter, OverLimit};
+use super::large_text::LargeText;
+use super::path::Json;
 use crate::json::{self, Refused};
 use crate::tool_result::wrapped_text;
 
@@ -13,7 +15,12 @@ use crate::tool_result::wrapped_text;
 pub(super) struct ResultJson<'r> {
     pub(super) result: &'r Value,
     wrapped_text: Option<&'r str>,
-    parsed: OnceCell<Result<Option<Value>, OverLimit>>,
+    parsed: OnceCell<Option<Parsed<'r>>>,
+}
+
+enum Parsed<'r> {
+    Tree(Value),
+    Large(LargeText<'r>),
 }
 
 impl<'r> ResultJson<'r> {
@@ -31,33 +38,34 @@ impl<'r> ResultJson<'r> {
         &self,
         path: &JsonPath,
         meter: &Meter,
-    ) -> Result<Option<&Value>, OverLimit> {
+    ) -> Result<Option<Json<'_, 'r>>, OverLimit> {
         let structured = &self.result["structuredContent"];
         if structured.is_null() {
-            return self.json_of_text();
+            return Ok(self.json_of_text());
         }
+        let structured = Json::Tree(structured);
         if self.wrapped_text.is_none() {
             return Ok(Some(structured));
         }
 
-        let inner = self.json_of_text()?;
-        if path.first(structured, meter)?.is_none() {
+        let inner = self.json_of_text();
+        if !structured.has(path, meter)? {
             return Ok(inner);
         }
         match inner {
-            Some(inner) if path.first(inner, meter)?.is_some() => Ok(Some(inner)),
+            Some(inner) if inner.has(path, meter)? => Ok(Some(inner)),
             Some(_) | None => Ok(Some(structured)),
         }
     }
 
-    fn json_of_text(&self) -> Result<Option<&Value>, OverLimit> {
-        match self.parsed.get_or_init(|| self.parse_text()) {
-            Ok(parsed) => Ok(parsed.as_ref()),
-            Err(limit) => Err(*limit),
+    fn json_of_text(&self) -> Option<Json<'_, 'r>> {
+        match self.parsed.get_or_init(|| self.parse_text()).as_ref()? {
+            Parsed::Tree(tree) => Some(Json::Tree(tree)),
+            Parsed::Large(text) => Some(Json::Text(text)),
         }
     }
 
-    fn parse_text(&self) -> Result<Option<Value>, OverLimit> {
+    fn parse_text(&self) -> Option<Parsed<'r>> {
         // The result stays in memory, so both trees share one budget.
         let budget = json::BUDGET.saturating_sub(json::weight(self.result).0);
         let blocks = self.result["content"].as_array().into_iter().flatten();
@@ -67,11 +75,11 @@ impl<'r> ResultJson<'r> {
         // Broken JSON must fail its assertions even if it is too large to parse.
         for text in texts.take(candidates).filter(|text| json::is_whole(text)) {
             match json::parse_within(text.as_bytes(), budget) {
-                Ok(parsed) => return Ok(Some(parsed)),
-                Err(Refused::TooLarge) => return Err(OverLimit::JsonValues),
+                Ok(tree) => return Some(Parsed::Tree(tree)),
+                Err(Refused::TooLarge) => return Some(Parsed::Large(LargeText::new(text, budget))),
                 Err(Refused::Syntax) => {}
             }
         }
-        Ok(None)
+        None
     }
 }

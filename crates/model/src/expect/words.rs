@@ -21,6 +21,7 @@ pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) 
         (Violation::NoJson(result), _) => {
             format!("the result is {}, expected it to be JSON", quote(result))
         }
+        (Violation::MissingFromLarge, _) => format!("{subject} is missing from the result"),
         (Violation::Missing(value) | Violation::Unmet(_, value), Some(expected)) => {
             format!("the result is {}, expected it {expected}", quote(value))
         }
@@ -47,7 +48,7 @@ pub(super) fn not_checked(number: usize, limit: OverLimit) -> String {
         OverLimit::PathSteps | OverLimit::SharedSteps | OverLimit::CapturedValues => {
             "simplify the path"
         }
-        OverLimit::JsonValues => "use `path`",
+        OverLimit::JsonValues => "use a path of only names and indices",
     };
     format!("assertion {number} was not checked: {limit}; {fix}, or ask for a smaller result")
 }

@@ -106,11 +106,16 @@ fn json_text_is_parsed_within_the_budget() {
         json!([{ "json_path": "$.status", "equals": "ok" }])
     )]);
     assert_eq!(
-        run_calls(calls.clone(), text(rows(25_000))).outcome,
+        run_calls(calls.clone(), text(rows(35_000))).outcome,
         Outcome::Ok
     );
 
-    let too_large = run_calls(calls.clone(), text(rows(35_000)));
+    let searches = json!([asserting(json!([{ "json_path": "$..a", "equals": 1 }]))]);
+    assert_eq!(
+        run_calls(searches.clone(), text(rows(25_000))).outcome,
+        Outcome::Ok
+    );
+    let too_large = run_calls(searches, text(rows(35_000)));
     assert_not_checked(&too_large, "the JSON exceeds the limit of 300000 values");
 
     let broken = run_calls(calls, text(rows(35_000).replace("{}]}", "")));

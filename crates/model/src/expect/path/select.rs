@@ -26,12 +26,13 @@ type Visitor<'a, 'v> = &'a mut dyn FnMut(&'v Value) -> Result<(), Stop>;
 
 /// Evaluates queries on one document.
 pub(super) struct Evaluator<'v, 'm> {
-    document: &'v Value,
+    /// `None` if the document has no tree, so that a filter cannot read `$`.
+    document: Option<&'v Value>,
     meter: &'m Meter,
 }
 
 impl<'v, 'm> Evaluator<'v, 'm> {
-    pub(super) const fn new(document: &'v Value, meter: &'m Meter) -> Self {
+    pub(super) const fn new(document: Option<&'v Value>, meter: &'m Meter) -> Self {
         Self { document, meter }
     }
 
@@ -130,7 +131,7 @@ impl<'v, 'm> Evaluator<'v, 'm> {
             Expression::And(terms) => Ok(!self.has_term(terms, false, current)?),
             Expression::Not(negated) => Ok(!self.test(negated, current)?),
             Expression::Exists(query) => {
-                let first = self.first(&query.segments, self.start(query, current))?;
+                let first = self.first(&query.segments, self.start(query, current)?)?;
                 Ok(first.is_some())
             }
             Expression::Comparison(comparison) => {
@@ -196,7 +197,8 @@ impl<'v, 'm> Evaluator<'v, 'm> {
         current: &'v Value,
     ) -> Result<(usize, Option<&'v Value>), OverLimit> {
         let (mut count, mut last) = (0, None);
-        self.for_each(&query.segments, self.start(query, current), &mut |value| {
+        let start = self.start(query, current)?;
+        self.for_each(&query.segments, start, &mut |value| {
             count += 1;
             last = Some(value);
             Ok(())
@@ -204,11 +206,11 @@ impl<'v, 'm> Evaluator<'v, 'm> {
         Ok((count, last))
     }
 
-    const fn start(&self, query: &Query, current: &'v Value) -> &'v Value {
+    fn start(&self, query: &Query, current: &'v Value) -> Result<&'v Value, OverLimit> {
         if query.is_relative {
-            current
+            Ok(current)
         } else {
-            self.document
+            self.document.ok_or(OverLimit::JsonValues)
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::expect::large_text::Key;
+
 /// Selects children of a value, or of a value and all its descendants (§2.5).
 pub(super) struct Segment {
     pub(super) is_descendant: bool,
@@ -60,6 +62,15 @@ pub(super) enum Operator {
 }
 
 impl Segment {
+    /// Returns the name or the index, if the segment is only that.
+    pub(super) fn key(&self) -> Option<Key> {
+        match &self.selectors[..] {
+            [Selector::Name(name)] if !self.is_descendant => Some(Key::Name(name.clone())),
+            [Selector::Index(index)] if !self.is_descendant => Some(Key::Index(*index)),
+            _ => None,
+        }
+    }
+
     /// Returns whether the segment descends or filters.
     pub(super) fn searches(&self) -> bool {
         let is_filter = |selector: &Selector| matches!(selector, Selector::Filter(_));
@@ -70,13 +81,7 @@ impl Segment {
 impl Query {
     /// Returns whether the query selects at most one value from any document.
     pub(super) fn is_singular(&self) -> bool {
-        self.segments.iter().all(|segment| {
-            !segment.is_descendant
-                && matches!(
-                    segment.selectors[..],
-                    [Selector::Name(_) | Selector::Index(_)]
-                )
-        })
+        self.segments.iter().all(|segment| segment.key().is_some())
     }
 }
 

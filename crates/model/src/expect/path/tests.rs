@@ -121,7 +121,7 @@ proptest! {
         let reference = serde_json_path::JsonPath::parse(&path).unwrap();
         let segments = parse::path(&path).unwrap();
         let meter = Meter::unlimited();
-        let found = Evaluator::new(&document, &meter).all(&segments, &document).unwrap();
+        let found = Evaluator::new(Some(&document), &meter).all(&segments, &document).unwrap();
         prop_assert_eq!(found, reference.query(&document).all());
     }
 
