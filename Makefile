@@ -57,7 +57,7 @@ TARGET_DIR = $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help probe run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
-  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver deny advisories check-macos build-tests nextest nextest-long test-releases test-seeds test-unity \
+  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver compare deny advisories check-macos build-tests nextest nextest-long test-releases test-seeds test-unity \
   generate captures screenshots debs release packages installs containers test-compose test-release-files test-publishing bench
 
 define HELP
@@ -79,6 +79,7 @@ Build and test
   make check         Run the formatter's check, Clippy and the fastest tests.
   make test-long     Run the slow tests and checks, and those that need root. Accepts CRATE and FILTER.
   make semver        Compare the exported items with the last release. CRATES="model store"
+  make compare       Play everyday stories with this build and the last release (root). FILTER=quotas
   make check-macos   Type-check the three programs for macOS.
   make advisories    Look up security advisories for the dependencies.
   make test-deploy   Run the integrations in deploy/ with the real tools (root).
@@ -264,7 +265,7 @@ fmt:
 # `make packages` checks the scripts that are shipped.
 shellcheck:
 	shellcheck .ci/run scripts/*.sh deploy/compose/start.sh tests/packages/compose.sh tests/run.sh tests/stages.sh \
-	  tests/compatibility/*.sh tests/fixtures/*/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
+	  tests/compare/*.sh tests/compatibility/*.sh tests/fixtures/*/install.sh tests/fixtures/lint.sh tests/fixtures/postgresql.sh tests/fixtures/postfix/postfix.sh
 	shellcheck deploy/debian/rotate-backups deploy/install-cli.sh tests/packages/install-cli.sh tests/packages/release-files.sh
 	shellcheck --external-sources tests/deploy/*.sh
 
@@ -306,6 +307,17 @@ semver: rocksdb
 	@scripts/prepare.sh jq:jq
 	@scripts/cargo-tools.sh $(TOOLS) semver-checks
 	@$(BUILD_ENV) CARGO="$(CARGO)" tests/compatibility/exports.sh $(RELEASE) $(CACHE)/semver $(ALL) --profile $(PROFILE)
+
+RELEASE_BIN := $(CACHE)/releases/$(RELEASE)
+# Further options, such as `--verbose` or `--logs DIRECTORY`.
+COMPARE_ARGS ?=
+# The release is built first, because its build takes the programs out of the target directory.
+compare:
+	@$(if $(IS_ROOT),:,echo "make compare: this needs root, because it creates network namespaces; run it with sudo" >&2; exit 2)
+	@scripts/prepare.sh python3:python3 ip:iproute2 sysctl:procps openssl:openssl mount:mount unshare:util-linux
+	@tests/compare/build-release.sh $(RELEASE) $(RELEASE_BIN)
+	@$(MAKE) --no-print-directory build PROFILE=ci PROGRAMS="parallax parallax-agent parallax-coordinator"
+	@exec tests/compare/compare.py --filter "$$FILTER" $(COMPARE_ARGS) $(RELEASE_BIN) $(TARGET_DIR)/ci
 
 deny:
 	@scripts/cargo-tools.sh $(TOOLS) deny

@@ -1,0 +1,109 @@
+"""One build's coordinator and agents, which are used only through their commands and the API."""
+
+import json
+import os
+import subprocess
+import time
+import urllib.request
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+
+from agents import Agent
+from mocks.receiver import Delivery, Receiver
+from mocks.web import CA_FILE, Handler, Json, Listener, certificate, create_ca
+from network import CANARIES, COORDINATOR, RECEIVER, RESOLVER, Network
+from resolver import Resolver
+
+PROGRAMS = ("parallax", "parallax-agent", "parallax-coordinator")
+API = "http://127.0.0.1:7080"
+KEY_FILE = Path("data/admin.key")
+START_TIMEOUT = 90
+NETWORK_OPTIONS = " ".join(
+    [f"--allow 10.0.0.0/8 --allow fd60::/16 --extra-roots {CA_FILE}", *(f"--canaries {host}:443" for host in CANARIES)]
+)
+
+
+class Mesh:
+    """Keeps its state and logs in the working directory."""
+
+    def __init__(self, binaries: Path, agents: Sequence[Agent]) -> None:
+        self.network = Network(agents)
+        self.resolver = Resolver(self.network)
+        self.deliveries: list[Delivery] = []
+        self._binaries = binaries
+        self._agents = agents
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+
+        create_ca()
+        tls = certificate(list(CANARIES))
+        for address in CANARIES.values():
+            Listener(address, Handler, tls)
+        Listener(RECEIVER, partial(Receiver, self.deliveries), None)
+
+    def start(self) -> None:
+        options = f"--data-dir data --grpc-listen {COORDINATOR}:7443 --endpoint {COORDINATOR}:7443 {NETWORK_OPTIONS}"
+        self._spawn("coordinator", [self._binaries / "parallax-coordinator", *options.split()])
+        self._wait_for("the coordinator", lambda: self.try_cli("agents").returncode == 0)
+
+        for agent in self._agents:
+            token = self.cli(f"token create --region {agent.region} --provider {agent.provider} --agent {agent.name}")
+            Path(f"{agent.name}.token").write_text(token)
+            self.start_agent(agent)
+        self._wait_for("the agents", lambda: self._connected_agents() == len(self._agents))
+
+    def start_agent(self, agent: Agent) -> None:
+        name = agent.name
+        options = f"--state-dir {name}.state --token-file {name}.token --resolver {RESOLVER}:53 --no-peers"
+        program = self._binaries / "parallax-agent"
+        self._spawn(name, ["ip", "netns", "exec", name, program, *options.split(), *NETWORK_OPTIONS.split()])
+
+    def kill_agent(self, agent: Agent) -> None:
+        process = self._processes.pop(agent.name)
+        process.kill()
+        process.wait()
+
+    def signal_agent(self, agent: Agent, signal: int) -> None:
+        self._processes[agent.name].send_signal(signal)
+
+    def api(self, path: str, body: Json | None = None) -> Json:
+        """Sends a GET request, or with a body a POST request."""
+        headers = {"Authorization": f"Bearer {KEY_FILE.read_text().strip()}", "Content-Type": "application/json"}
+        data = None if body is None else json.dumps(body).encode()
+        with urllib.request.urlopen(urllib.request.Request(f"{API}/api/v1/{path}", data, headers), timeout=45) as reply:
+            answer: Json = json.loads(reply.read() or "{}")
+        return answer
+
+    def try_cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        environment = os.environ | {"PARALLAX_API": API, "PARALLAX_API_KEY_FILE": str(KEY_FILE)}
+        command = [str(self._binaries / "parallax"), *arguments]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment, check=False)
+
+    def cli(self, words: str) -> str:
+        """Runs a command that must succeed, and returns its output."""
+        done = self.try_cli(*words.split())
+        if done.returncode:
+            raise RuntimeError(f"parallax {words}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def check_processes(self) -> None:
+        """Raises an error if a program has exited, because its silence would look like a right result."""
+        for name, process in list(self._processes.items()):
+            if process.poll() is not None and self._processes.get(name) is process:
+                raise RuntimeError(f"{name} has exited: {Path(f'{name}.log').read_text()[-1000:]}")
+
+    def _connected_agents(self) -> int:
+        return sum(agent["connected"] for agent in self.api("agents")["agents"])
+
+    def _spawn(self, name: str, command: Sequence[str | Path]) -> None:
+        # Linux shares a busy CPU between sessions. In one session, the whole mesh would stall together.
+        with open(f"{name}.log", "ab") as log:
+            self._processes[name] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+
+    def _wait_for(self, what: str, is_ready: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + START_TIMEOUT
+        while not is_ready():
+            self.check_processes()
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"{what} did not start within {START_TIMEOUT} s")
+            time.sleep(0.5)
