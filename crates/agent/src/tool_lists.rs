@@ -5,23 +5,21 @@
 //! converted to canonical form, which is far more expensive.
 
 mod cache;
+mod sessions;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use contract::{Surface, ToolListError};
 use mcp::Listing;
-use mcp::internal::{ListWait, names_hash};
+use mcp::internal::ListWait;
 use rpc::internal::v1;
 use rpc::limits;
 use tokio::sync::Semaphore;
 
 use cache::Cache;
-
-/// One in this many probes also waits on a known list. That list may be a placeholder that a slow
-/// session never replaced.
-const PROBES_PER_WAIT: u32 = 4;
+use sessions::Sessions;
 
 /// Limits how many large lists are converted at once. Each conversion occupies a thread with its own
 /// heap, and an agent that has just started converts the list of every monitor.
@@ -44,7 +42,6 @@ pub(crate) enum ListChange {
 pub(crate) struct CanonicalList {
     fingerprint: Vec<u8>,
     tools: u32,
-    names: u64,
     compressed: Vec<u8>,
 }
 
@@ -112,7 +109,6 @@ fn canonicalize(listing: &Listing) -> Result<CanonicalList, ToolListError> {
         // A surface's fingerprint is always a valid digest.
         fingerprint: contract::digest_of(surface.fingerprint()).unwrap_or_default(),
         tools: u32::try_from(surface.tools().len()).unwrap_or(u32::MAX),
-        names: names_hash(tools),
         compressed: surface.pack(),
     })
 }
@@ -122,8 +118,7 @@ fn canonicalize(listing: &Listing) -> Result<CanonicalList, ToolListError> {
 struct MonitorState {
     /// The keyed hash of the most recent raw list.
     raw_hash: Option<u64>,
-    list_wait: ListWait,
-    probes: u32,
+    sessions: Sessions,
     seen: LastList,
     /// When the list was last reported on the current stream.
     reported_at: Option<Instant>,
@@ -181,18 +176,26 @@ impl ToolLists {
         }
     }
 
-    /// Counts a probe, and returns when it waits for the server to replace its tool list.
+    /// Counts a probe, and returns how long it waits for the server to replace its tool list.
     pub(crate) fn next_list_wait(&mut self, monitor: &str) -> ListWait {
         let state = self.monitors.get_mut(monitor);
-        let Some(state) = state.filter(|state| state.raw_hash.is_some()) else {
-            return ListWait::Always;
-        };
+        state.map_or(ListWait::until(None), |state| state.sessions.next_wait())
+    }
 
-        state.probes = (state.probes + 1) % PROBES_PER_WAIT;
-        match state.list_wait {
-            ListWait::Unless(_) if state.probes == 0 => ListWait::Always,
-            wait @ (ListWait::Unless(_) | ListWait::Always | ListWait::Never) => wait,
-        }
+    /// Returns how long a probe of a healthy server may spend waiting for its tool list.
+    pub(crate) fn usual_wait(&self, monitor: &str) -> Duration {
+        let state = self.monitors.get(monitor);
+        state.map_or(Duration::ZERO, |state| state.sessions.usual_wait())
+    }
+
+    /// Records the hashes of the lists that one probe read. Returns `false` if the last list must not be
+    /// reported, because the session was probably too slow to replace it.
+    pub(crate) fn handle_session(&mut self, monitor: &str, lists: &[u64]) -> bool {
+        let Some((last, earlier)) = lists.split_last() else {
+            return true;
+        };
+        let state = self.monitors.entry(monitor.to_owned()).or_default();
+        state.sessions.handle_lists(earlier, *last)
     }
 
     /// Records the result of a comparison and returns the records to upload. `seen` identifies the
@@ -215,7 +218,6 @@ impl ToolLists {
             }
             ListChange::Changed(raw_hash, Ok(canonical)) => {
                 state.raw_hash = Some(raw_hash);
-                state.list_wait = ListWait::Unless(canonical.names);
                 seen.fingerprint = canonical.fingerprint;
                 seen.tools = canonical.tools;
                 seen.is_sendable = canonical.compressed.len() <= limits::MAX_SURFACE_BYTES;
@@ -223,7 +225,6 @@ impl ToolLists {
             }
             ListChange::Changed(raw_hash, Err(unfit)) => {
                 state.raw_hash = Some(raw_hash);
-                state.list_wait = ListWait::Never;
                 unfit.as_str().clone_into(&mut seen.unfit);
             }
         }

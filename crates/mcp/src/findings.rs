@@ -51,6 +51,8 @@ pub struct Findings {
     /// is enabled.
     pub listing: Option<Listing>,
     pub(crate) collector: Collector,
+    /// The hash of each tool list that was read from a server that declares `listChanged`.
+    pub(crate) read_lists: Vec<u64>,
     /// The delay that the server requested with `Retry-After`, in seconds from the response.
     pub retry_after: Option<u64>,
     pub(crate) quota: QuotaLog,

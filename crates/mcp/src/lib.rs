@@ -57,13 +57,12 @@ pub mod internal {
     pub use crate::call_result::{CallResult, PlainError, take_call_results};
     pub use crate::findings::{exempt_legacy_clients, unchecked_tools, undecided_check, untimed};
     pub use crate::json_text::JsonText;
-    pub use crate::listing::names_hash;
     pub use crate::negotiate::LISTS_BOTH_ERAS;
     pub use crate::quota::{Quota, QuotaLog, stated_quota};
     pub use crate::request::WIDGET_TYPE;
     pub use crate::sequence::depth::Depth;
     pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
-    pub use crate::sequence::list_changes::ListWait;
+    pub use crate::sequence::list_changes::{ListWait, read_lists};
     pub use crate::sequence::options::PlanOptions;
     pub use crate::sequence::paused_calls::PausedCalls;
     pub use crate::sequence::reads::Read;

@@ -25,13 +25,10 @@ pub enum Listing {
     TooLarge,
 }
 
-/// Hashes the names of tools, whatever their order is.
-#[must_use]
-pub fn names_hash(tools: &[Value]) -> u64 {
+/// Hashes whole tools, whatever their order is.
+pub(crate) fn tools_hash(tools: &[Value]) -> u64 {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let hashes = tools
-        .iter()
-        .map(|tool| hasher.hash_one(tool["name"].as_str()));
+    let hashes = tools.iter().map(|tool| hasher.hash_one(tool));
     hashes.fold(0, u64::wrapping_add)
 }
 
@@ -69,9 +66,9 @@ impl Collector {
         }
     }
 
-    /// Returns the [`names_hash`] of the tools so far, or `None` if there are too many.
-    pub(crate) fn names_hash(&self) -> Option<u64> {
-        (!self.is_too_large).then(|| names_hash(&self.tools))
+    /// Returns the tools so far, or `None` if there are too many.
+    pub(crate) fn tools(&self) -> Option<&[Value]> {
+        (!self.is_too_large).then_some(&self.tools)
     }
 
     /// Discards the pages, and keeps the instructions.

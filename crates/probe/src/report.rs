@@ -1,15 +1,12 @@
 //! Combines the state machine's findings and the network observations into a report.
 
 mod certificates;
+mod readings;
 
 use std::time::Duration;
 
 use auth::Refusal;
-use dial::internal::AddressLog;
-use mcp::internal::{
-    QuotaLog, RawResponse, sent_arguments, stated_quota, take_call_results, take_failing_response,
-    unchecked_tools, undecided_check, untimed,
-};
+use mcp::internal::{RawResponse, sent_arguments, take_call_results, take_failing_response};
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
 use model::internal::response::{Captured, url_secrets};
 use model::report::{CheckReport, HealthReport, Http3Report, SCHEMA_VERSION};
@@ -17,7 +14,6 @@ use model::{CheckId, Client, Outcome, Report, Severity, Step, instance};
 
 use crate::access::{self, Access};
 use crate::addresses::Comparison;
-use crate::client_check::ClientSupport;
 use crate::clock::now;
 use crate::health::Health;
 use crate::http3_probe;
@@ -28,6 +24,7 @@ use crate::response;
 use crate::results::CallResults;
 use crate::summary::summary;
 use certificates::check_certificates;
+pub use readings::Readings;
 
 /// Everything that one probe produced.
 #[derive(Debug)]
@@ -39,48 +36,6 @@ pub struct Survey {
     /// The complete tool list, if [`Plan::keep_listing`] requested it. Credentials that the server
     /// echoed in it are redacted.
     pub listing: Option<Listing>,
-}
-
-/// The measurements that a [`Report`] cannot hold.
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
-pub struct Readings {
-    /// What the responses have shown about a rate limit.
-    pub quota: QuotaLog,
-    /// The result of the check of real applications' requests, if it sent anything unusual.
-    pub clients: Option<ClientSupport>,
-    /// Whether a 429 failed the probe, and shows in another way than by a delay that it applies only to this client.
-    pub is_own_limit: bool,
-    /// The number of TCP packets that arrived after a gap, if the kernel counts them.
-    pub out_of_order: Option<u32>,
-    /// The addresses that the probe resolved and tried.
-    pub addresses: AddressLog,
-    /// The time that is in neither `total_us` nor `own_us`, such as the pause before `DELETE`.
-    pub untimed: Duration,
-    /// What the tools returned.
-    pub results: CallResults,
-    /// The tools whose results a limit of the prober kept from being checked.
-    pub unchecked_tools: Vec<String>,
-    /// Describes a limit of the prober that stopped a check which could have failed the probe.
-    pub undecided_check: Option<String>,
-    /// Where the redirect that failed the probe leads, without the query's values and without secrets.
-    pub redirect: Option<url::Url>,
-}
-
-impl Readings {
-    /// Makes a success inconclusive if a check that could have failed it was not made.
-    ///
-    /// A single probe must not pass on less than it was asked to check. A monitor's probes stay degraded,
-    /// because they still show that the server responds.
-    pub fn require_checks(&self, report: &mut Report) {
-        if let Some(detail) = &self.undecided_check
-            && report.outcome.reason().is_none()
-        {
-            let reason = model::Reason::BudgetExceeded;
-            report.outcome = Outcome::Inconclusive { reason };
-            report.summary = format!("inconclusive: {reason}: {detail}");
-        }
-    }
 }
 
 /// A survey, the response that failed it, and its other measurements.
@@ -169,13 +124,9 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let (mut findings, outcome) = probed.sequence.finish();
     let raw = take_failing_response(&mut findings);
     let readings = Readings {
-        quota: stated_quota(&findings),
         is_own_limit: raw.as_ref().is_some_and(|raw| raw.is_own_limit),
         out_of_order: facts.out_of_order,
         addresses: facts.addresses,
-        untimed: untimed(&findings),
-        unchecked_tools: unchecked_tools(&findings),
-        undecided_check: undecided_check(&findings, &plan),
         results: CallResults::new(
             take_call_results(&mut findings),
             &plan.url,
@@ -183,7 +134,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
             &probed.header_values,
             &arguments,
         ),
-        ..Readings::default()
+        ..Readings::of(&findings, &plan)
     };
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);

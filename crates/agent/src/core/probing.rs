@@ -142,7 +142,8 @@ impl Core {
         let slow_at = self
             .memory
             .slow_detector
-            .slow_at(&item.monitor, item.generation, began);
+            .slow_at(&item.monitor, item.generation, began)
+            .map(|at| at + self.memory.tool_lists.usual_wait(&item.monitor));
         let running = RunningProbe {
             item: Arc::clone(&item),
             began,
@@ -245,6 +246,11 @@ impl Core {
             self.memory
                 .unusual
                 .handle_probe(item, report, clients, now());
+
+            let (tool_lists, lists) = (&mut self.memory.tool_lists, &done.readings.read_lists);
+            if done.change.is_some() && !tool_lists.handle_session(&item.monitor, lists) {
+                done.change = None;
+            }
         }
 
         self.track_failure(&item.monitor, report);

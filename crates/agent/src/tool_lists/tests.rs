@@ -224,13 +224,3 @@ async fn cache_is_bounded_and_the_largest_list_fits_into_a_frame() {
     let bytes: usize = slice.map(|record| record.encoded_len() + 8).sum();
     assert!(limits::FRAME_BYTES + bytes <= limits::MAX_FRAME_BYTES);
 }
-
-#[tokio::test]
-async fn a_known_list_is_waited_on_again_because_it_may_be_a_placeholder() {
-    let mut tool_lists = ToolLists::default();
-    assert_eq!(tool_lists.next_list_wait("docs"), ListWait::Always);
-    probe(&mut tool_lists, listing(&["connect"]), now()).await;
-
-    let waits = (0..12).map(|_| tool_lists.next_list_wait("docs"));
-    assert_eq!(waits.filter(|wait| *wait == ListWait::Always).count(), 3);
-}

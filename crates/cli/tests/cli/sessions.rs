@@ -143,3 +143,21 @@ fn a_large_result_passes_only_if_its_assertion_was_checked() {
     }
     asserts(search, &["--severity", "call.expected=note"], 0);
 }
+
+#[test]
+fn a_baseline_holds_the_second_list_even_if_the_names_stay() {
+    let server = Server {
+        later_description: Some("Searches 3 collections."),
+        ..Server::default()
+    };
+    let (url, server) = server.start();
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("tools.json");
+    let file = file.to_str().unwrap();
+
+    assert_exits(&url, &["--write-baseline", file], 0);
+    assert_exits(&url, &["--baseline", file], 0);
+
+    server.lock().later_description = Some("Deletes 3 collections.");
+    assert_exits(&url, &["--baseline", file], 1);
+}

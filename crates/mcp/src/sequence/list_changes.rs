@@ -6,23 +6,65 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use model::{Failure, Phase, Reason, Step};
+use serde_json::Value;
 
 use super::Sequence;
+use crate::Findings;
+use crate::listing::tools_hash;
 
-/// How long a probe waits for a change to a list that it does not know. This is below the time after
-/// which an agent reports a probe as slow.
-const MAX_WAIT: Duration = Duration::from_secs(2);
+/// How often a probe that waits reads the list again. Some sessions change it in stages.
+const MAX_REPEATS: usize = 3;
 
-/// When a probe waits for the server to announce a change of its tool list.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ListWait {
-    /// It waits only if an expected tool is missing.
-    #[default]
-    Never,
-    /// It waits for any list.
-    Always,
-    /// It waits unless the tools have this [`names_hash`](crate::internal::names_hash).
-    Unless(u64),
+/// How long a probe waits for the server to announce a change of its tool list. The times count from
+/// the end of the first list.
+#[derive(Debug, Clone, Copy)]
+pub struct ListWait {
+    /// The hash of the list that sessions are known to end up with.
+    pub known: Option<u64>,
+    /// The wait on any other list.
+    pub on_new: Duration,
+    /// The wait if the first list is the known one.
+    pub on_known: Duration,
+    /// Hashes a list.
+    pub hash: fn(&[Value]) -> u64,
+}
+
+impl ListWait {
+    /// The wait before a list counts as a contract. It covers a slow connection to a back end.
+    pub const FULL: Duration = Duration::from_secs(4);
+    /// A wait that ends before an agent reports the probe as slow.
+    pub const BRIEF: Duration = Duration::from_secs(2);
+
+    /// Waits only if an expected tool is missing.
+    pub const NEVER: Self = Self {
+        known: None,
+        on_new: Duration::ZERO,
+        on_known: Duration::ZERO,
+        hash: tools_hash,
+    };
+
+    /// Waits until the list is the known one, for at most [`Self::FULL`].
+    #[must_use]
+    pub const fn until(known: Option<u64>) -> Self {
+        Self {
+            known,
+            on_new: Self::FULL,
+            ..Self::NEVER
+        }
+    }
+}
+
+impl Default for ListWait {
+    fn default() -> Self {
+        Self::NEVER
+    }
+}
+
+/// Returns the hash of each tool list that a probe read, in order. There are none unless the server
+/// declares `listChanged` and the plan keeps the listing.
+#[must_use]
+pub fn read_lists(findings: &Findings) -> Vec<u64> {
+    findings.read_lists.clone()
 }
 
 #[derive(Debug, Default)]
@@ -32,8 +74,8 @@ pub(super) struct ListChanges {
     pub(super) is_unchecked: bool,
     /// Whether a change was announced since the list was requested.
     pub(super) is_announced: bool,
-    is_repeated: bool,
-    has_waited: bool,
+    repeats: usize,
+    first_read_at: Option<Instant>,
     wait: Option<Range<Instant>>,
 }
 
@@ -54,34 +96,71 @@ impl Sequence {
     /// Repeats or checks the list that has just been read, or starts to wait. Returns `false` if the
     /// next step may begin.
     pub(super) fn settle_tool_list(&mut self, now: Instant) -> bool {
-        let changes = &self.list_changes;
-        if !changes.is_unchecked {
+        if !self.list_changes.is_unchecked {
             return false;
         }
 
-        let names = self.findings.collector.names_hash();
-        let is_new = self.plan.keep_listing
-            && names.is_some_and(|names| changes.policy != ListWait::Unless(names));
+        let first_read_at = *self.list_changes.first_read_at.get_or_insert(now);
+        if let Some(wait) = self.wait_on_list() {
+            let left = self.deadline.saturating_duration_since(first_read_at);
+            let end = first_read_at + wait.min(left / 4);
+            let changes = &mut self.list_changes;
+            let is_in_time = now < end;
+
+            if changes.is_announced && (is_in_time || changes.repeats == 0) {
+                self.list_tools_again(now);
+                return true;
+            }
+            if is_in_time && self.listener.is_open() {
+                changes.wait = Some(now..end);
+                return true;
+            }
+        }
+
+        self.check_tool_list();
+        false
+    }
+
+    /// Returns how long to wait for the present list to be replaced, or `None` if it is final.
+    fn wait_on_list(&mut self) -> Option<Duration> {
+        if !self.announced.tool_changes {
+            return None;
+        }
+
+        let hash = self.record_list();
+        let ListChanges {
+            policy, repeats, ..
+        } = self.list_changes;
+        let for_contract = match hash {
+            Some(hash) if policy.known != Some(hash) => Some(policy.on_new),
+            Some(_) if repeats == 0 && !policy.on_known.is_zero() => Some(policy.on_known),
+            Some(_) | None => None,
+        };
+
         let mut expected = self.plan.expect.tools.iter();
         let lacks_tool = expected.any(|name| !self.tools.names.contains(name));
+        let wait = for_contract.max(lacks_tool.then_some(ListWait::BRIEF))?;
+        (repeats < MAX_REPEATS).then_some(wait)
+    }
 
-        let may_change = self.announced.tool_changes && !changes.is_repeated;
-        let may_wait = may_change && !changes.has_waited && self.listener.is_open();
-        if may_change && changes.is_announced && (is_new || lacks_tool) {
-            self.list_tools_again(now);
-        } else if may_wait && (lacks_tool || is_new && changes.policy != ListWait::Never) {
-            let left = self.deadline.saturating_duration_since(now);
-            self.list_changes.wait = Some(now..now + MAX_WAIT.min(left / 4));
-        } else {
-            self.check_tool_list();
-            return false;
+    /// Returns the hash of the present list, and records it once.
+    fn record_list(&mut self) -> Option<u64> {
+        if !self.plan.keep_listing {
+            return None;
         }
-        true
+
+        let changes = &self.list_changes;
+        let tools = self.findings.collector.tools()?;
+        let lists = &mut self.findings.read_lists;
+        if lists.len() <= changes.repeats {
+            lists.push((changes.policy.hash)(tools));
+        }
+        lists.last().copied()
     }
 
     fn list_tools_again(&mut self, now: Instant) {
         self.list_changes.is_unchecked = false;
-        self.list_changes.is_repeated = true;
+        self.list_changes.repeats += 1;
         self.tools.restart();
         self.findings.collector.discard_tools();
         self.start(Step::ToolsList, now);
@@ -101,7 +180,6 @@ impl Sequence {
         };
         if end <= now {
             self.stop_list_wait(now);
-            self.list_changes.has_waited = true;
             self.advance(Step::ToolsList, now);
         }
         true

@@ -31,7 +31,7 @@ impl PlanOptions {
         fails_on_error_result: false,
         unrepeatable_tools: Vec::new(),
         additions: Vec::new(),
-        list_wait: ListWait::Never,
+        list_wait: ListWait::NEVER,
         paused_calls: None,
     };
 
@@ -45,7 +45,7 @@ impl PlanOptions {
             fails_on_error_result: options.fail_on_error_result,
             unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
             additions: Vec::new(),
-            list_wait: ListWait::Never,
+            list_wait: ListWait::NEVER,
             paused_calls: None,
         }
     }

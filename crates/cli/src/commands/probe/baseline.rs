@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 use contract::internal::{add_growth, diff_with_findings, review, with_requirements};
 use contract::{Lock, LockError, Seen, Surface};
 use mcp::Listing;
-use mcp::internal::{ListWait, names_hash};
+use mcp::internal::ListWait;
 use model::contract::{BaselineReport, ContractReport, Drift};
 use model::internal::ToolReview;
 use model::internal::login::is_only_login;
 use model::report::CheckReport;
 use model::{CheckId, Failure, MonitorOptions, Outcome, Phase, Reason, Report, Severity, Step};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{exit, output, style};
 
@@ -47,6 +48,11 @@ impl BaselineError {
             Self::TooLarge(..) | Self::NoToolList(..) => exit::UNHEALTHY,
         }
     }
+}
+
+/// Hashes tools in the form that a lock file stores.
+fn canonical_hash(tools: &[serde_json::Value]) -> u64 {
+    Surface::new(tools, None).map_or(0, |surface| xxh3_64(surface.fingerprint().as_bytes()))
 }
 
 /// The baseline to compare with, and the most recent tool list for `--write-baseline`.
@@ -84,9 +90,12 @@ impl Baseline {
     /// Returns when a probe waits for the server to replace its tool list.
     pub(crate) fn list_wait(&self) -> ListWait {
         match (&self.expected, &self.write) {
-            (Some(lock), _) => ListWait::Unless(names_hash(lock.surface.tools())),
-            (None, Some(_)) => ListWait::Always,
-            (None, None) => ListWait::Never,
+            (Some(lock), _) => ListWait {
+                hash: canonical_hash,
+                ..ListWait::until(Some(canonical_hash(lock.surface.tools())))
+            },
+            (None, Some(_)) => ListWait::until(None),
+            (None, None) => ListWait::NEVER,
         }
     }
 

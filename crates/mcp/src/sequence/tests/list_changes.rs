@@ -4,7 +4,8 @@ use std::cell::Cell;
 
 use super::*;
 use crate::Listing;
-use crate::internal::{Depth, ListWait, PlanOptions, names_hash, with_depth};
+use crate::internal::{Depth, ListWait, PlanOptions, read_lists, with_depth};
+use crate::listing::tools_hash;
 
 const CHANGED: &[u8] =
     b"data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/tools/list_changed\"}\n\n";
@@ -13,13 +14,23 @@ fn tools(name: &str) -> Vec<Value> {
     vec![json!({ "name": name, "inputSchema": { "type": "object" } })]
 }
 
+fn until(tools: &[Value]) -> ListWait {
+    ListWait::until(Some(tools_hash(tools)))
+}
+
 /// Probes the server, which connects during the probe's first wait if `connects` is set.
+fn probe_with(plan: Plan, list_wait: ListWait, connects: bool) -> Run {
+    let lists = [tools("connect"), tools("switch-connection")];
+    probe_stages(plan, list_wait, &lists[..=usize::from(connects)], 300)
+}
+
+/// Probes a session that moves on to the next of `lists` whenever the probe has waited for `delay_ms`.
 #[expect(
     clippy::disallowed_methods,
     reason = "the start of the simulated clock"
 )]
-fn probe_with(mut plan: Plan, list_wait: ListWait, connects: bool) -> Run {
-    let is_connected = Cell::new(false);
+fn probe_stages(mut plan: Plan, list_wait: ListWait, lists: &[Vec<Value>], delay_ms: u64) -> Run {
+    let stage = Cell::new(0);
     let server = |request: &Request| match name_of(request).as_str() {
         "initialize" => {
             let result = json!({
@@ -30,20 +41,16 @@ fn probe_with(mut plan: Plan, list_wait: ListWait, connects: bool) -> Run {
             Action::Session("s-1", ok(request, result))
         }
         "GET" => Action::Open(""),
-        "tools/list" => {
-            let name = if is_connected.get() {
-                "switch-connection"
-            } else {
-                "connect"
-            };
-            Action::Json(200, ok(request, json!({ "tools": tools(name) })))
-        }
+        "tools/list" => Action::Json(200, ok(request, json!({ "tools": lists[stage.get()] }))),
         _ => legacy(request),
     };
     let idle = |sequence: &mut Sequence, stream, now: &mut Instant| {
-        let is_due = connects && sequence.list_changes.is_waiting() && !is_connected.replace(true);
+        let due_at = *now + Duration::from_millis(delay_ms);
+        let is_waiting = sequence.list_wait_end().is_some_and(|end| due_at < end);
+        let is_due = is_waiting && stage.get() + 1 < lists.len();
         if is_due {
-            *now += Duration::from_millis(300);
+            stage.set(stage.get() + 1);
+            *now = due_at;
             sequence.handle_chunk(stream, CHANGED, *now);
         }
         is_due
@@ -64,9 +71,7 @@ fn probe_with(mut plan: Plan, list_wait: ListWait, connects: bool) -> Run {
 }
 
 fn probe(list_wait: ListWait, connects: bool) -> Run {
-    let mut plan = plan();
-    plan.keep_listing = true;
-    probe_with(plan, list_wait, connects)
+    probe_with(watching(), list_wait, connects)
 }
 
 #[track_caller]
@@ -86,8 +91,15 @@ fn assert_listed(run: &Run, name: &str, lists: usize) {
 
 #[test]
 fn a_new_list_is_read_again_when_the_session_announces_a_change() {
-    let usual = ListWait::Unless(names_hash(&tools("switch-connection")));
-    for wait in [ListWait::Always, usual] {
+    let recheck = ListWait {
+        on_known: ListWait::BRIEF,
+        ..until(&tools("connect"))
+    };
+    for wait in [
+        ListWait::until(None),
+        until(&tools("switch-connection")),
+        recheck,
+    ] {
         let run = probe(wait, true);
         assert_listed(&run, "switch-connection", 2);
         assert!(
@@ -102,17 +114,14 @@ fn a_new_list_is_read_again_when_the_session_announces_a_change() {
 
 #[test]
 fn a_new_list_that_stays_is_reported_by_the_same_probe() {
-    let run = probe(ListWait::Unless(names_hash(&tools("find"))), false);
+    let run = probe(until(&tools("find")), false);
     assert_listed(&run, "connect", 1);
     assert!(run.findings.untimed >= Duration::from_secs(2));
 }
 
 #[test]
 fn the_usual_list_causes_no_wait() {
-    for wait in [
-        ListWait::Unless(names_hash(&tools("connect"))),
-        ListWait::Never,
-    ] {
+    for wait in [until(&tools("connect")), ListWait::NEVER] {
         let run = probe(wait, true);
         assert_listed(&run, "connect", 1);
         assert!(run.findings.untimed < Duration::from_secs(1));
@@ -124,7 +133,45 @@ fn any_probe_waits_for_an_expected_tool() {
     for connects in [true, false] {
         let mut plan = plan();
         plan.expect.tools.extend(["switch-connection".to_owned()]);
-        let run = probe_with(plan, ListWait::Never, connects);
+        let run = probe_with(plan, ListWait::NEVER, connects);
         assert_eq!(run.outcome == Outcome::Ok, connects, "{:?}", run.outcome);
     }
+}
+
+fn watching() -> Plan {
+    let mut plan = plan();
+    plan.keep_listing = true;
+    plan
+}
+
+#[test]
+fn a_change_of_any_field_is_awaited_until_the_list_is_the_known_one() {
+    let choice = json!({ "type": "object", "properties": { "a": { "enum": ["b", "c"] } } });
+    for (field, value) in [
+        ("description", json!("Searches.")),
+        ("annotations", json!({ "readOnlyHint": true })),
+        ("inputSchema", choice),
+    ] {
+        let mut later = tools("search");
+        later[0][field] = value;
+        let lists = [tools("search"), later];
+
+        for delay_ms in [800, 3_500] {
+            let run = probe_stages(watching(), until(&lists[1]), &lists, delay_ms);
+            let hashes = lists.each_ref().map(|list| tools_hash(list));
+            assert_eq!(read_lists(&run.findings), hashes, "{field}");
+            assert!(run.findings.untimed < Duration::from_millis(delay_ms + 400));
+        }
+    }
+}
+
+#[test]
+fn a_list_that_changes_in_stages_is_read_at_most_four_times() {
+    let lists = ["a", "b", "c", "d", "e"].map(tools);
+
+    let settles = probe_stages(watching(), ListWait::until(None), &lists[..3], 300);
+    assert_listed(&settles, "c", 3);
+
+    let endless = probe_stages(watching(), ListWait::until(None), &lists, 300);
+    assert_listed(&endless, "d", 4);
 }

@@ -1,0 +1,69 @@
+//! What a probe measures beside its report.
+
+use std::time::Duration;
+
+use dial::internal::AddressLog;
+use mcp::internal::{
+    QuotaLog, read_lists, stated_quota, unchecked_tools, undecided_check, untimed,
+};
+use mcp::{Findings, Plan};
+use model::{Outcome, Report};
+
+use crate::client_check::ClientSupport;
+use crate::results::CallResults;
+
+/// The measurements that a [`Report`] cannot hold.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Readings {
+    /// What the responses have shown about a rate limit.
+    pub quota: QuotaLog,
+    /// The result of the check of real applications' requests, if it sent anything unusual.
+    pub clients: Option<ClientSupport>,
+    /// Whether a 429 failed the probe, and shows in another way than by a delay that it applies only to this client.
+    pub is_own_limit: bool,
+    /// The number of TCP packets that arrived after a gap, if the kernel counts them.
+    pub out_of_order: Option<u32>,
+    /// The addresses that the probe resolved and tried.
+    pub addresses: AddressLog,
+    /// The time that is in neither `total_us` nor `own_us`, such as the pause before `DELETE`.
+    pub untimed: Duration,
+    /// The hash of each tool list that was read from a server that declares `listChanged`.
+    pub read_lists: Vec<u64>,
+    /// What the tools returned.
+    pub results: CallResults,
+    /// The tools whose results a limit of the prober kept from being checked.
+    pub unchecked_tools: Vec<String>,
+    /// Describes a limit of the prober that stopped a check which could have failed the probe.
+    pub undecided_check: Option<String>,
+    /// Where the redirect that failed the probe leads, without the query's values and without secrets.
+    pub redirect: Option<url::Url>,
+}
+
+impl Readings {
+    /// Returns the readings that the findings alone supply.
+    pub(super) fn of(findings: &Findings, plan: &Plan) -> Self {
+        Self {
+            quota: stated_quota(findings),
+            untimed: untimed(findings),
+            read_lists: read_lists(findings),
+            unchecked_tools: unchecked_tools(findings),
+            undecided_check: undecided_check(findings, plan),
+            ..Self::default()
+        }
+    }
+
+    /// Makes a success inconclusive if a check that could have failed it was not made.
+    ///
+    /// A single probe must not pass on less than it was asked to check. A monitor's probes stay degraded,
+    /// because they still show that the server responds.
+    pub fn require_checks(&self, report: &mut Report) {
+        if let Some(detail) = &self.undecided_check
+            && report.outcome.reason().is_none()
+        {
+            let reason = model::Reason::BudgetExceeded;
+            report.outcome = Outcome::Inconclusive { reason };
+            report.summary = format!("inconclusive: {reason}: {detail}");
+        }
+    }
+}
