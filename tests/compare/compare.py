@@ -100,7 +100,7 @@ def main() -> int:
     stories = select(arguments.filter)
     check_requirements(builds, arguments.logs)
 
-    print(f"Playing {len(stories)} stories, which takes up to 12 minutes", file=sys.stderr)
+    print(f"Stories to play: {len(stories)}. This takes up to 12 minutes.", file=sys.stderr)
     results = play(builds, stories, arguments.logs)
     print_report(stories, results, arguments.verbose)
 

@@ -26,14 +26,23 @@ from story import Faults, Play, Story
 LARCH = Agent("larch", 20)
 CALLS = [{"name": "search"}]
 PAGE_SECONDS = 45
-OTHER_CLIENT_INTERVAL = 5
+OTHER_CLIENT_INTERVAL = 4
 RESTART_SECONDS = 3.5
+
+
+def wait_for_window(scene: Scene, start: float, second: float = 0) -> float:
+    """Waits until `start`, and then until a second of the limiters' minute. Returns the time."""
+    scene.at(start)
+    time.sleep((second - time.time()) % 60)
+    return scene.now()
 
 
 def tool_fails(scene: Scene, *, start: float) -> Faults:
     limiter = scene.server.limiter
     assert limiter
-    scene.at(start)
+
+    # An early reset would hide that confirmations use up the quota.
+    wait_for_window(scene, start)
     scene.server.tool_fails = True
     failed_at = scene.require("failed probe", scene.first_failure)
 
@@ -74,11 +83,12 @@ def ample_gateway_fails(scene: Scene) -> Faults:
         yield f"{refused} requests got 429"
 
 
-def busy_gateway_fails(scene: Scene) -> Faults:
-    yield from back_end_fails(scene, start=40, seconds=180)
+def busy_gateway_fails(scene: Scene, *, second: float) -> Faults:
+    start = wait_for_window(scene, 0, second)
+    yield from back_end_fails(scene, start=start, seconds=180)
 
     # A message may have been on its way during the repair.
-    late = [message for message in scene.messages() if message.at > 40 + 180 + 10 and message.change != "resolved"]
+    late = [message for message in scene.messages() if message.at > start + 190 and message.change != "resolved"]
     yield from (f"after the repair, {message}" for message in late if "down" in message.incident["title"])
 
 
@@ -97,12 +107,12 @@ def restart_during_probe(scene: Scene, agent: Agent) -> None:
     scene.repair()
 
 
-def restarts_twice(scene: Scene, *, start: float) -> Faults:
-    scene.at(start)
+def restarts_twice(scene: Scene, *, start: float, second: float) -> Faults:
+    wait_for_window(scene, start, second)
     for agent in scene.story.agents:
         restart_during_probe(scene, agent)
         # The restarts must be separate, so the next one does not begin with a confirmation of this one.
-        time.sleep(5)
+        time.sleep(10)
 
     yield from expect_silence(scene)
 
@@ -135,11 +145,22 @@ def gateway_story(name: str, description: str, play: Play, agents: Sequence[Agen
     )
 
 
-def restart_story(number: int, start: float) -> Story:
+def busy_gateway_story(second: int, agents: Sequence[Agent]) -> Story:
+    return gateway_story(
+        f"gateway-busy-{second}",
+        "Three monitors use 36 of a gateway's 60 requests a minute, and it fails for 3 minutes. It pages once, "
+        "and no message calls a server down after the repair.",
+        partial(busy_gateway_fails, second=second),
+        agents,
+        limit=60,
+    )
+
+
+def restart_story(second: int, start: float) -> Story:
     return Story(
-        f"scarce-restarts-{number}",
+        f"scarce-restarts-{second}",
         "Other clients leave 18 requests a minute. Two restarts of 3.5 s hit a probe of each agent. Nothing is sent.",
-        partial(restarts_twice, start=start),
+        partial(restarts_twice, start=start, second=second),
         TWO,
         new_server=lambda: Server(limiter=Limiter(ietf, 60, taken=42)),
         monitor={"era": "modern", "calls": CALLS},
@@ -150,11 +171,12 @@ STORIES = [
     limiter_story("tyk-keyless", "Tyk without a key", partial(Limiter, tyk, 0), 5),
     limiter_story("tyk-unlimited", "Tyk with an unlimited key", partial(Limiter, tyk, -1), 40),
     limiter_story("kong", "Kong with 10 requests a second", partial(Limiter, kong, 10, window=1), 75),
+    limiter_story("kong-small", "Kong with 8 requests a second", partial(Limiter, kong, 8, window=1), 180),
     limiter_story("laravel", "Laravel with 60 requests a minute", partial(Limiter, laravel, 60), 110),
     limiter_story("laravel-three", "Laravel, seen by three agents", partial(Limiter, laravel, 100), 30, THREE),
-    limiter_story("express", "express-rate-limit with 100 requests a minute", partial(Limiter, express, 100), 145),
+    limiter_story("express", "express-rate-limit with 100 requests a minute", partial(Limiter, express, 100), 120),
     limiter_story("express-draft", "express-rate-limit with draft 8", partial(Limiter, express_draft_8, 100), 180),
-    limiter_story("envoy", "Envoy with 60 requests a minute", partial(Limiter, envoy, 60), 215),
+    limiter_story("envoy", "Envoy with 60 requests a minute", partial(Limiter, envoy, 60), 200),
     gateway_story(
         "gateway-ample",
         "Three servers fail behind a gateway with 120 requests a minute. It pages once and promptly, without a 429.",
@@ -162,16 +184,10 @@ STORIES = [
         OTHER_TWO,
         limit=120,
     ),
-    gateway_story(
-        "gateway-busy",
-        "Three monitors use 36 of a gateway's 60 requests a minute, and it fails for 3 minutes. It pages once, "
-        "and no message calls a server down after the repair.",
-        busy_gateway_fails,
-        TWO,
-        limit=60,
-    ),
-    # The result depends on where in the quota's minute the restarts fall.
-    restart_story(1, start=10),
-    restart_story(2, start=90),
-    restart_story(3, start=170),
+    # These results depend on the second of the quota's minute at which the fault begins.
+    busy_gateway_story(5, TWO),
+    busy_gateway_story(20, OTHER_TWO),
+    restart_story(35, start=160),
+    restart_story(40, start=0),
+    restart_story(45, start=80),
 ]
