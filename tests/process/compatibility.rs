@@ -19,8 +19,8 @@ mod scripts;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const RELEASES: [&str; 8] = [
-    "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0",
+const RELEASES: [&str; 9] = [
+    "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
 ];
 
 /// Statements about an interface, such as "parallax probe --timeout has default 30s".

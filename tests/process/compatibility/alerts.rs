@@ -317,10 +317,11 @@ upgrades!(from_0_5, "0.5.0");
 upgrades!(from_0_6, "0.6.0");
 upgrades!(from_0_7, "0.7.0");
 upgrades!(from_0_8, "0.8.0");
+upgrades!(from_0_9, "0.9.0");
 
 /// The release that `make test` upgrades from. It does not wait for a recovery, which takes a minute.
-const LATEST: &str = "0.8.0";
-const LATEST_DATABASE: &str = "0.8.0/postgres";
+const LATEST: &str = "0.9.0";
+const LATEST_DATABASE: &str = "0.9.0/postgres";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_latest_store_and_agent_state_open_whole() {

@@ -116,6 +116,8 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         &STORED_SINCE_0_6,
         &STORED_SINCE_0_7,
         &STORED_SINCE_0_8,
+        // Release 0.9.0 added no setting.
+        &[],
     ];
     for (path, pointer) in added[..=release.unwrap()].concat() {
         let current = recording.get("coordinator/admin.key", path).await;
