@@ -116,7 +116,7 @@ pub(super) async fn build(
 
 fn is_recovering(state: &AppState, monitor: &Monitor) -> bool {
     let row = state.monitors.status.summaries().get(monitor.id.as_str());
-    row.is_some_and(|row| row.summary.is_recovering)
+    row.is_some_and(|row| row.summary.signals.is_recovering)
 }
 
 fn witnesses(

@@ -128,7 +128,7 @@ impl Facts<StoreError> for Lookup<'_> {
 
     fn is_recovering(&self, name: &str) -> bool {
         let row = self.service.sources.status.summaries().get(name);
-        row.is_some_and(|row| row.summary.is_recovering)
+        row.is_some_and(|row| row.summary.signals.is_recovering)
     }
 
     async fn has_succeeded(&self, name: &str, period: Range<Ms>) -> bool {

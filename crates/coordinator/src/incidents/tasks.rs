@@ -129,7 +129,7 @@ impl Incidents {
         let may_be_failing = |name: &str| {
             let row = status.summaries().get(name);
             name.parse().is_ok_and(|id| !status.is_current(&id))
-                || row.is_some_and(|row| row.summary.may_have_relapsed)
+                || row.is_some_and(|row| row.summary.signals.may_have_relapsed)
         };
         tracker.handle_timeout_except(started_at, self.now(), may_be_failing);
         // After a conflict, the next tick repeats the work.

@@ -57,7 +57,7 @@ impl Unwatched {
 
         (self.made_at, self.sights, self.stale) = (Some(Instant::now()), Vec::new(), Vec::new());
         for row in status.summaries().rows() {
-            let overdue = row.summary.overdue;
+            let overdue = row.summary.signals.overdue;
             let is_judged = overdue.is_none()
                 && row.summary.independent > 0
                 && row.verdict() != Verdict::Unknown;
@@ -81,10 +81,10 @@ impl Unwatched {
                         .flatten()
                         .any(|agent| reporting.contains(agent)),
                     overdue,
-                    unserved_since: row.summary.unserved_since,
-                    has_lost_route: row.summary.has_lost_route,
+                    unserved_since: row.summary.signals.unserved_since,
+                    has_lost_route: row.summary.signals.has_lost_route,
                     is_loopback: row.monitor.url.parse().is_ok_and(|url| is_loopback(&url)),
-                    was_never_allowed: row.summary.was_never_allowed,
+                    was_never_allowed: row.summary.signals.was_never_allowed,
                 });
             }
         }

@@ -6,6 +6,7 @@
 
 mod changes;
 mod search;
+mod signals;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
 pub(crate) use changes::Changes;
+pub(crate) use signals::Signals;
 use table::Table;
 
 /// Number of rows that a pass over the table visits each time it takes the lock.
@@ -38,24 +40,8 @@ pub(crate) struct Summary {
     pub(crate) since: Ms,
     /// How long before the verdict the failures that led to it may have started.
     pub(crate) lead_in: Ms,
-    /// See [`verdict::internal::overdue_evidence`]. Replicas up to release 0.4.0 do not send it.
-    #[serde(rename = "awaited", default, skip_serializing_if = "Option::is_none")]
-    pub(crate) overdue: Option<Ms>,
-    /// See [`verdict::internal::unserved_since`]. Replicas up to release 0.6.0 do not send it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) unserved_since: Option<Ms>,
-    /// See [`verdict::internal::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_lost_route: bool,
-    /// See [`verdict::internal::may_have_relapsed`]. Replicas up to release 0.8.0 do not send it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) may_have_relapsed: bool,
-    /// See [`verdict::internal::is_recovering`]. Replicas up to release 0.8.0 do not send it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_recovering: bool,
-    /// See [`verdict::internal::was_never_allowed`]. Replicas up to release 0.8.0 do not send it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) was_never_allowed: bool,
+    #[serde(flatten)]
+    pub(crate) signals: Signals,
     /// Number of independent agents among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -94,12 +80,7 @@ impl Summary {
             verdict: Verdict::Unknown,
             since,
             lead_in: 0,
-            overdue: None,
-            unserved_since: None,
-            has_lost_route: false,
-            may_have_relapsed: false,
-            is_recovering: false,
-            was_never_allowed: false,
+            signals: Signals::NONE,
             independent: 0,
             quorum: 0,
             is_drifting: false,

@@ -21,6 +21,7 @@ use crate::base::gate_slots;
 use crate::base::latencies::{has_latency, phase_times};
 use crate::status::excuses::host_facts;
 use crate::status::failures::Example;
+use crate::status::summaries::Signals;
 
 /// The assumed requests of a probe whose agent does not count them: those of a legacy session.
 const USUAL_REQUESTS: u32 = 7;
@@ -89,6 +90,7 @@ impl MonitorStates {
         let is_unchanged = evaluator.evaluations() == evaluations
             && record.answerer.is_none()
             && record.widgets.is_none()
+            && published.is_none_or(|summary| summary.signals == Signals::of(evaluator))
             && published.is_none_or(|summary| summary.widgets.is_none())
             && published.is_none_or(|summary| summary.results == *entry.results.state())
             && !evaluator.has_output()

@@ -4,14 +4,11 @@ use std::sync::Arc;
 
 use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
-use verdict::internal::{
-    finding_list, has_lost_route, is_recovering, may_have_relapsed, overdue_evidence,
-    unserved_since, was_never_allowed,
-};
+use verdict::internal::finding_list;
 
 use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates, State, widgets};
-use crate::status::summaries::{Summaries, Summary};
+use crate::status::summaries::{Signals, Summaries, Summary};
 
 impl State {
     /// Updates a monitor's summary if it has changed. Call this after a change to the monitor's
@@ -28,12 +25,7 @@ impl State {
             verdict: standing.verdict,
             since: standing.since,
             lead_in: lead_in(&standing.evidence),
-            overdue: overdue_evidence(evaluator),
-            unserved_since: unserved_since(evaluator),
-            has_lost_route: has_lost_route(evaluator),
-            may_have_relapsed: may_have_relapsed(evaluator),
-            is_recovering: is_recovering(evaluator),
-            was_never_allowed: was_never_allowed(evaluator),
+            signals: Signals::of(evaluator),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),

@@ -12,6 +12,7 @@ use super::*;
 
 mod scan;
 mod shared;
+mod signals;
 mod slow;
 
 struct Fixture {
