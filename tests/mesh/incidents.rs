@@ -171,6 +171,60 @@ async fn hosting_fault_under_500_monitors_is_one_incident_and_one_opening_messag
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_response_covers_an_unannounced_member_unless_its_revision_is_older() {
+    let coordinator = Coordinator::start().await;
+    let hook = channel(&coordinator, "hook", Service::Webhook).await;
+    let cases = [
+        ("ack", false, "acknowledged"),
+        ("resolve", false, "resolved"),
+        ("ack", true, "open"),
+    ];
+
+    for (id, (action, has_old_revision, expected)) in (1..).zip(cases) {
+        let names = ["paged", "joined"].map(|name| format!("{name}{id}"));
+        for name in &names {
+            monitor(&coordinator, name, &format!("host{id}")).await;
+        }
+        let has_message = |kind: &str, name: &str| {
+            hook.messages().iter().any(|message| {
+                let data = &message.json["data"];
+                data["state"] == kind && data["monitors"].as_array().unwrap().contains(&json!(name))
+            })
+        };
+        transition(&coordinator.memory(), &names[0], "outage", 0).await;
+        eventually("the page", async || {
+            has_message("open", &names[0]).then_some(())
+        })
+        .await;
+        let paged = until(&coordinator, id, |_| true).await;
+        transition(&coordinator.memory(), &names[1], "outage", 0).await;
+        until(&coordinator, id, |found| found["monitors"][1].is_string()).await;
+
+        let mut path = format!("{PATH}/{id}/{action}");
+        if has_old_revision {
+            path += &format!("?revision={}", paged["revision"]);
+        }
+        let answer = call(&coordinator, &path, &json!({}), 200).await;
+        assert_eq!(answer["monitors"], json!([names[1], names[0]]));
+        eventually("the message", async || {
+            has_message(expected, &names[1]).then_some(())
+        })
+        .await;
+
+        // The engine's timers run every second.
+        tokio::time::sleep(Duration::from_millis(2500)).await;
+        let incident = until(&coordinator, id, |_| true).await;
+        assert_eq!(incident["state"], expected, "{path}");
+        assert_eq!(
+            incident["raised_at"] != paged["raised_at"],
+            has_old_revision,
+            "{path}"
+        );
+    }
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_restores_timers_and_applies_waiting_transitions_once() {
     let coordinator = Coordinator::start().await;
     let store = coordinator.memory();

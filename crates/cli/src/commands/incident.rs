@@ -290,7 +290,13 @@ impl Target {
 
 fn describe_state(incident: &Incident) -> String {
     let (id, state, title) = (incident.id, text(&incident.state), text(&incident.title));
-    format!("Incident {id} is {state}: {title}\n")
+    let mut lines = format!("Incident {id} is {state}: {title}\n");
+
+    // The response covers every member, and the title may not name them all.
+    if incident.monitors.len() > 1 {
+        lines += &format!("Monitors: {}\n", text(&incident.monitors.join(", ")));
+    }
+    lines
 }
 
 async fn acknowledge(args: Respond) -> Result<(), Error> {

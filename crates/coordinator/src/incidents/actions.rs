@@ -287,11 +287,13 @@ impl Incidents {
         .await
     }
 
-    /// Adds what the channels have received to what the author has seen of an incident.
+    /// Adds what the channels have received to the revision that the author has seen. An author
+    /// without one responds to the incident as it is.
     fn with_announcements<'a>(&self, id: u64, author: Author<'a>) -> Author<'a> {
         let announced = self.sources.notifier.announced_revision(id);
+        let with_announced = |seen: u64| seen.max(announced.unwrap_or(0));
         Author {
-            seen_revision: author.seen_revision.max(announced),
+            seen_revision: author.seen_revision.map(with_announced),
             ..author
         }
     }

@@ -1,4 +1,4 @@
-//! An acknowledgement or a snooze covers only announced monitors.
+//! An acknowledgement or a snooze covers only the monitors that its author has seen.
 
 use super::*;
 
@@ -35,7 +35,7 @@ async fn shared_incident(mesh: &Mesh, names: [&'static str; 2]) -> ([Target; 2],
 async fn untold_member_pages(mesh: Arc<Mesh>) {
     let ([first, _second], pager, _) = shared_incident(&mesh, ["told", "untold"]).await;
 
-    mesh.act(&first, "ack").await;
+    mesh.act(&first, "ack?revision=1").await;
     pager.until(PAGE_SECONDS, &[Resolved, Triggered]).await;
 
     mesh.act(&first, "ack").await;

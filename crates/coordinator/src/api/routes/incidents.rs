@@ -72,7 +72,7 @@ fn with_revision(operation: Operation) -> Operation {
     operation
         .query_param(
             "revision",
-            "The `revision` of the incident that the user has seen. A member that joined later alerts, unless a message has announced it",
+            "The `revision` of the incident that the user has seen. A member that joined later alerts, unless a message has announced it. Without it, the response covers every member",
             json!({ "type": "integer", "minimum": 0 }),
         )
         .query_rules(&[QueryRule::IgnoreUnknown, QueryRule::AllowRepeated])
