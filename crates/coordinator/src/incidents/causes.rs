@@ -50,7 +50,22 @@ impl Incidents {
         if transition.verdict != Verdict::Unknown || !abstaining.any(|it| it.why == "agent_fault") {
             return None;
         }
-        self.obstacles(monitor).await
+        match self.unchecked_result(monitor, transition).await {
+            Some(limit) => Some(limit),
+            None => self.obstacles(monitor).await,
+        }
+    }
+
+    /// Returns the limit of the probe, if that is why agents abstain in a transition.
+    pub(super) async fn unchecked_result(
+        &self,
+        monitor: &Monitor,
+        transition: &Transition,
+    ) -> Option<String> {
+        let detail = self.sources.status.detail(&monitor.id, None).await.ok()??;
+        let abstaining = transition.evidence.abstaining.iter();
+        let mut inconclusive = abstaining.filter(|entry| entry.why == "agent_fault");
+        inconclusive.find_map(|entry| detail.unchecked_result(&entry.agent))
     }
 
     /// Returns the authorization server that fails, and the era that works if only one does.

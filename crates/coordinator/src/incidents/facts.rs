@@ -152,6 +152,12 @@ impl Facts<StoreError> for Lookup<'_> {
             return Ok(None);
         };
         let latest = self.latest_transition(name).await?;
+        if let Some(latest) = &latest
+            && let Some(limit) = self.service.unchecked_result(&monitor, latest).await
+        {
+            return Ok(Some(limit));
+        }
+
         let fix = self.service.obstacles(&monitor).await;
         // The fix for a blocked address already names the cause.
         let why = latest

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api_types::internal::FailedProbe;
-use model::Outcome;
 use model::internal::without_codes;
+use model::{CheckId, Outcome};
 
 use super::MonitorDetail;
 use crate::status::monitor_states::FailingPart;
@@ -29,6 +29,26 @@ impl MonitorDetail {
             let finding = self.tool_violation.clone()?;
             Some(FailingCheck { id: None, finding })
         })
+    }
+
+    /// Describes the limit that left a tool's result unchecked, given an agent that abstains because
+    /// its latest probe was inconclusive. Only such a limit makes a degraded probe count as that.
+    pub(crate) fn unchecked_result(&self, abstaining_agent: &str) -> Option<String> {
+        let id = CheckId::CallExpected;
+        let probe = self.last_probes.get(abstaining_agent)?;
+        if !matches!(&probe.outcome, Outcome::Degraded { checks } if checks.contains(&id)) {
+            return None;
+        }
+
+        let limit = match probe.facts().failing_check {
+            Some(check) if check.id.as_deref() == Some(id.as_str()) => check.finding,
+            Some(_) | None => {
+                "it exceeds a limit of the probe, which `parallax probe` names".to_owned()
+            }
+        };
+        Some(format!(
+            "The server responds, but the result that was wrong can no longer be checked: {limit}"
+        ))
     }
 
     /// Returns a sentence about a failed connection that could not leave an agent's host.
