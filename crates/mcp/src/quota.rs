@@ -27,6 +27,8 @@ const MAX_ITEMS: usize = 8;
 const FEW_REQUESTS: u32 = 10;
 /// A prober takes one in this many of a scarce quota's requests. Users and other agents may share it.
 const SHARES: u32 = 4;
+/// The period of a quota that states no reset. Laravel states it only with a 429, and counts by the minute.
+const ASSUMED_RESET_SECONDS: u32 = 60;
 /// A reset of at least this many seconds (31 years) is a Unix timestamp.
 const MIN_TIMESTAMP: Duration = Duration::from_secs(1_000_000_000);
 
@@ -36,7 +38,7 @@ const MIN_TIMESTAMP: Duration = Duration::from_secs(1_000_000_000);
 pub struct Quota {
     /// Number of requests that are left.
     pub remaining: u32,
-    /// Time from the response until the quota is restored.
+    /// Time from the response until the quota is restored. It is a minute if the server states none.
     pub reset_seconds: u32,
     /// Number of requests in a whole period, if the server states it.
     pub limit: Option<u32>,
@@ -109,23 +111,31 @@ impl Quota {
                 let limit = sizes.get(policy_name(policy)).copied().flatten();
                 // Version 12 of the draft has renamed both parameters.
                 let either = |old, new| parameter(policy, old).or_else(|| parameter(policy, new));
-                Some((limit, either("r", "a")?, either("t", "w")?))
+                Some((limit, either("r", "a")?, either("t", "w")))
             });
             // Version 7 of the draft has one policy, with other names.
-            let only = parameter(field, "remaining").zip(parameter(field, "reset"));
-            policies.chain([only.map(|(left, reset)| (parameter(field, "limit"), left, reset))])
+            let only = parameter(field, "remaining")
+                .map(|left| (parameter(field, "limit"), left, parameter(field, "reset")));
+            policies.chain([only])
         });
         let separate = HEADERS.map(|[limit, left, reset]| {
-            Some((head.header(limit), head.header(left)?, head.header(reset)?))
+            Some((head.header(limit), head.header(left)?, head.header(reset)))
         });
 
         let now = head.header("date").and_then(date).or(wall);
         let stated = combined.chain(separate).flatten();
         let quotas = stated.filter_map(|(limit, remaining, reset)| {
+            // Tyk states a limit of 0 or -1 if there is none.
+            let limit = limit.and_then(first_number);
+            if limit.is_some_and(|limit| limit <= 0) {
+                return None;
+            }
+
+            let reset = reset.and_then(|reset| seconds_until(reset, now));
             Some(Self {
                 remaining: remaining.trim().parse().ok()?,
-                reset_seconds: seconds_until(reset, now)?,
-                limit: limit.and_then(first_number),
+                reset_seconds: reset.unwrap_or(ASSUMED_RESET_SECONDS),
+                limit: limit.and_then(|limit| limit.try_into().ok()),
             })
         });
         quotas.min_by_key(|quota| quota.remaining)
@@ -186,7 +196,7 @@ fn policy_sizes(head: &Head) -> BTreeMap<&str, Option<&str>> {
 }
 
 /// Reads a limit that its policies may follow, as in Envoy's `1000, 1000;w=60`.
-fn first_number(limit: &str) -> Option<u32> {
+fn first_number(limit: &str) -> Option<i64> {
     limit.split([',', ';']).next()?.trim().parse().ok()
 }
 
@@ -269,12 +279,35 @@ mod tests {
         ] {
             assert_eq!(read(lines), Some((7, 30)), "{lines}");
         }
-        for lines in [
-            "ratelimit-remaining: 7",
-            "ratelimit: a;r=-1;t=3",
-            "ratelimit: a;r=1;t=NaN",
-        ] {
+        for lines in ["ratelimit-reset: 7", "ratelimit: a;r=-1;t=3"] {
             assert_eq!(read(lines), None, "{lines}");
+        }
+    }
+
+    #[test]
+    fn a_quota_without_a_readable_reset_lasts_a_minute() {
+        for lines in [
+            // Laravel's `ThrottleRequests::getHeaders`, unless the status is 429.
+            "x-ratelimit-limit: 60\nx-ratelimit-remaining: 7",
+            "ratelimit: limit=100, remaining=7",
+            "ratelimit: a;r=7",
+            "ratelimit: a;r=7;t=NaN",
+        ] {
+            assert_eq!(read(lines), Some((7, 60)), "{lines}");
+        }
+    }
+
+    #[test]
+    fn a_limit_of_zero_or_less_is_no_quota() {
+        // Tyk's headers without a key, and for an unlimited key.
+        for limit in [0, -1] {
+            let tyk = format!(
+                "x-ratelimit-limit: {limit}\nx-ratelimit-remaining: 0\nx-ratelimit-reset: 0"
+            );
+            assert_eq!(read(&tyk), None, "{limit}");
+
+            let behind_tyk = format!("{tyk}\nratelimit: limit=100, remaining=7, reset=30");
+            assert_eq!(read(&behind_tyk), Some((7, 30)), "{limit}");
         }
     }
 
