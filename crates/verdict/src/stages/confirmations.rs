@@ -149,8 +149,10 @@ impl Confirmations {
     }
 
     fn quota_allows_at(&self, view: &View, index: usize) -> Ms {
+        let mut view = *view; // it may predate the investigation
+        view.onset = self.onset();
         let quota = self.quota.as_ref();
-        quota.map_or(view.now, |quota| quota.allows_at(view, index))
+        quota.map_or(view.now, |quota| quota.allows_at(&view, index))
     }
 
     pub(crate) fn ask_later(&mut self, index: usize, when: Ms) {

@@ -1,5 +1,6 @@
 //! Limits confirmations to half of what remains of a request quota that the target states.
 //!
+//! A scarce quota is kept for the few that a page needs. After 30 s of failures, those may exceed the half.
 //! A server does not state which clients share a quota, so the agents are assumed to share theirs.
 
 use std::collections::BTreeMap;
@@ -11,12 +12,15 @@ use crate::stages::rules::share::LONG_RUN;
 use crate::stages::view::View;
 use crate::{Ms, Seen};
 
-/// Confirmations that are kept for the moment from which few failures are enough for an outage.
-const RESERVED: u64 = 2;
-/// Other monitors may be confirming the same fault. Confirmations that no page needs therefore leave
-/// this many probes, or half of the whole quota if that is less.
+/// A page before [`LONG_RUN`] needs this many probes within [`BURST_TIME`]. A shorter burst decides nothing.
+const BURST_PROBES: u64 = 8;
+const BURST_TIME: Ms = 10_000;
+/// Other monitors may be confirming the same outage. Its confirmations therefore leave this many
+/// probes, or half of the whole quota if that is less.
 const SHARED_PROBES: u64 = 10;
-/// Added to the moment of a page, because the first failure may have arrived more slowly than the last.
+/// With a scarce quota, the first confirmation waits for this long, so that it does not meet the same short restart.
+const RESTART_TIME: Ms = 5000;
+/// Time allowed for a result and its self-test to arrive.
 const MARGIN: Ms = 1000;
 
 /// What the responses of one probe stated about the target's request quota.
@@ -34,8 +38,11 @@ pub struct StatedQuota {
 #[derive(Debug, Default)]
 struct Reading {
     began: Ms,
-    /// The requests that the agent's next probe is expected to take.
+    /// The start of the latest scheduled probe.
+    scheduled_at: Ms,
+    /// The requests and the time that the agent's next probe is expected to take.
     cost: u64,
+    took: Ms,
     /// What the target last stated, less the confirmations that were requested since.
     remaining: u64,
     reset_at: Ms,
@@ -47,13 +54,14 @@ pub(crate) struct Quota {
     readings: BTreeMap<usize, Reading>,
     /// The requests of the confirmations, by the time at which the quota restores them.
     spent: BTreeMap<Ms, u64>,
-    /// The most requests that were ever left, and the longest time until a reset.
+    /// When the result of the latest confirmation is expected.
+    answered_at: Ms,
+    /// The most requests that a period is known to allow.
     size: u64,
+    /// The longest time until a reset.
     period: Ms,
     /// Whether the quota has counted more than one request of a probe, and so not only its calls.
     counts_handshake: bool,
-    /// Confirmations that were affordable and kept back. Other clients' requests do not cancel them.
-    reserved: u64,
 }
 
 impl Quota {
@@ -64,6 +72,9 @@ impl Quota {
             return;
         }
         reading.began = seen.began;
+        if seen.confirms.is_none() {
+            reading.scheduled_at = seen.began;
+        }
 
         let Some(stated) = stated else {
             // A request that hangs may have been counted. Any other did not reach the limiter.
@@ -80,10 +91,12 @@ impl Quota {
             return;
         };
         reading.cost = stated.requests.into();
+        reading.took = seen.took;
         reading.remaining = stated.remaining.into();
         reading.reset_at = seen.began + seen.took + stated.reset;
 
-        self.size = self.size.max(reading.remaining + reading.cost);
+        // A probe can span two periods, so its requests do not add to what is left.
+        self.size = self.size.max(reading.remaining + 1).max(reading.cost);
         self.period = self.period.max(stated.reset);
         self.counts_handshake |= stated.requests > 1;
     }
@@ -101,40 +114,49 @@ impl Quota {
         }
 
         let spent: u64 = self.spent.range(now + 1..).map(|(_, cost)| cost).sum();
-        let scarcest = self.scarcest(now).map(|reading| reading.remaining);
-        let remaining = scarcest.unwrap_or_else(|| self.size.saturating_sub(spent));
+        let remaining = self.remaining(view, spent);
         // Without any confirmations, `remaining + spent` would be left.
-        let affords = |probes: u64| spent + 2 * probes * cost <= remaining;
-        let is_plentiful = remaining >= cost + (SHARED_PROBES * cost).min(self.size / 2);
-
-        let (is_allowed, until) = match reserved_until(view) {
-            Some(until) => (affords(1 + RESERVED) && is_plentiful, until),
-            None if view.current.verdict == Verdict::Outage => {
-                (affords(1) && is_plentiful, Ms::MAX)
-            }
-            None => (
-                affords(1) || self.reserved > 0 && 2 * cost <= remaining,
-                Ms::MAX,
-            ),
-        };
-        if is_allowed {
-            now
+        let half = remaining.midpoint(spent);
+        let young_since = failing_since(view).filter(|since| now < page_at(view, *since));
+        let mut agents = view.panel.members(view.available() & !view.overdue);
+        let awaits_page = agents.any(|(agent, _)| needed_at(view, agent).is_some());
+        let is_scarce = if young_since.is_some() || awaits_page {
+            self.in_burst(half) < BURST_PROBES * self.least_cost()
         } else {
-            until.min(self.next_reset(now))
+            let shared = (SHARED_PROBES * cost).min(self.size / 2);
+            view.current.verdict == Verdict::Outage && remaining < cost + shared
+        };
+        if spent + cost <= half && !is_scarce {
+            return now;
         }
+
+        let fits =
+            cost <= remaining && (young_since.is_none() || spent + cost <= self.in_burst(half));
+        if fits && let Some(needed_at) = needed_at(view, index) {
+            // One at a time, because each may be the last that the page needs.
+            return needed_at.max(self.answered_at).max(now);
+        }
+
+        let stages = young_since
+            .into_iter()
+            .flat_map(|since| [since + RESTART_TIME, page_at(view, since)]);
+        stages
+            .filter(|at| *at > now)
+            .fold(self.next_change(view), Ms::min)
     }
 
     /// Counts a confirmation.
     pub(super) fn spend(&mut self, view: &View, index: usize) {
-        let (now, cost) = (view.now, self.cost(index));
-        if cost == 0 {
+        let Some(reading) = self.readings.get(&index).filter(|reading| reading.cost > 0) else {
             return;
-        }
+        };
+        let (cost, ends_at) = (reading.cost, view.now + reading.took);
+        self.answered_at = ends_at + MARGIN;
 
         let resets = self.readings.values().map(|reading| reading.reset_at);
-        let latest_reset = resets.max().filter(|at| *at > now);
-        let restored_at = latest_reset.unwrap_or(now + self.period);
-        self.spent = self.spent.split_off(&(now + 1));
+        let latest_reset = resets.max().filter(|at| *at > ends_at);
+        let restored_at = latest_reset.unwrap_or(ends_at + self.period);
+        self.spent = self.spent.split_off(&(view.now + 1));
         // Resets are stated in whole seconds, so one period needs only a few entries.
         let second = restored_at.next_multiple_of(1000);
         *self.spent.entry(second).or_default() += cost;
@@ -142,39 +164,107 @@ impl Quota {
         for reading in self.readings.values_mut() {
             reading.remaining = reading.remaining.saturating_sub(cost);
         }
-        self.reserved = match reserved_until(view) {
-            Some(_) => RESERVED,
-            None => self.reserved.saturating_sub(1),
-        };
     }
 
     fn cost(&self, index: usize) -> u64 {
         self.readings.get(&index).map_or(0, |reading| reading.cost)
     }
 
-    fn scarcest(&self, now: Ms) -> Option<&Reading> {
-        let current = self.readings.values();
-        let current = current.filter(|reading| now < reading.reset_at);
-        current.min_by_key(|reading| reading.remaining)
+    /// Returns the fewest requests that a response has left. After a reset, it returns those that
+    /// neither confirmations nor scheduled probes take.
+    fn remaining(&self, view: &View, spent: u64) -> u64 {
+        let current = self
+            .readings
+            .values()
+            .filter(|reading| view.now < reading.reset_at);
+        let stated = current.map(|reading| reading.remaining).min();
+        stated.unwrap_or_else(|| {
+            let scheduled: u64 = self.scheduled(view).map(|(_, cost)| cost).sum();
+            self.size.saturating_sub(spent + scheduled)
+        })
     }
 
-    fn next_reset(&self, now: Ms) -> Ms {
+    /// Returns when the results of the scheduled probes within one period are due, with their costs.
+    fn scheduled(&self, view: &View) -> impl Iterator<Item = (Ms, u64)> {
+        self.readings.values().filter_map(move |reading| {
+            let starts_at = reading.scheduled_at + view.policy.interval;
+            let answered_at = starts_at + reading.took + MARGIN;
+            let is_near = starts_at <= view.now + self.period && view.now < answered_at;
+            is_near.then_some((answered_at, reading.cost))
+        })
+    }
+
+    /// Returns how many requests a burst can make, if it may make `requests` in each period.
+    fn in_burst(&self, requests: u64) -> u64 {
+        requests * (BURST_TIME / self.period.max(1)).max(1)
+    }
+
+    /// Returns the cost of a probe that fails, which can end before the other agents' latest ones.
+    fn least_cost(&self) -> u64 {
+        let costs = self.readings.values().map(|reading| reading.cost);
+        costs.min().unwrap_or(0)
+    }
+
+    /// Returns the next time at which more requests can remain.
+    fn next_change(&self, view: &View) -> Ms {
         let resets = self.readings.values().map(|reading| reading.reset_at);
-        let times = resets.chain(self.spent.keys().copied());
-        times.filter(|at| *at > now).min().unwrap_or(Ms::MAX)
+        let results = self.scheduled(view).map(|(at, _)| at);
+        let times = resets.chain(self.spent.keys().copied()).chain(results);
+        times.filter(|at| *at > view.now).min().unwrap_or(Ms::MAX)
     }
 }
 
-/// Returns when the present failures will have lasted so long that one more is an outage.
-fn reserved_until(view: &View) -> Option<Ms> {
+/// Returns when a page needs an agent's next probe, if it does. A quorum must fail once after a short
+/// restart would have ended, and again when the run is long.
+fn needed_at(view: &View, index: usize) -> Option<Ms> {
+    let times = runs(view).filter_map(|(level, since)| {
+        let vote = |agent: usize| &view.ballots.votes(agent)[level];
+        let failed = view.set_of(|agent| vote(agent).last_fail() >= Some(since));
+        let has_quorum = view.panel.independent(failed) >= view.quorum();
+        let missing = if has_quorum {
+            0
+        } else {
+            view.available() & !failed
+        };
+        let checked_at = since + RESTART_TIME;
+        let is_checked = view.samples.level(level).overall.failed_at >= checked_at;
+        if missing >> index & 1 == 1 || missing == 0 && !is_checked {
+            return Some(checked_at);
+        }
+
+        // Without a quorum, each agent's own failures must last.
+        let own = vote(index);
+        let start = if view.witnesses.is_single() && failed >> index & 1 == 1 {
+            since.max(own.first_fail())
+        } else {
+            since
+        };
+        let long_at = page_at(view, start);
+        (own.fails() < 2 || own.began() + MARGIN < long_at).then_some(long_at)
+    });
+    times.min()
+}
+
+/// Returns the levels on which every recent probe has failed, with the first failure. An outage has none.
+fn runs(view: &View) -> impl Iterator<Item = (usize, Ms)> {
+    let is_outage = view.current.verdict == Verdict::Outage;
+    (0..=view.policy.calls.len()).filter_map(move |level| {
+        let (failures, since) = view.samples.level(level).overall.run;
+        (failures > 0 && !is_outage).then_some((level, since))
+    })
+}
+
+/// Returns the start of the failures that may become an outage.
+fn failing_since(view: &View) -> Option<Ms> {
     if view.current.verdict == Verdict::Outage {
         return None;
     }
 
-    let runs = (0..=view.policy.calls.len()).map(|level| view.samples.level(level).affected.run);
-    let starts = runs.filter_map(|(failures, since)| (failures > 0).then_some(since));
-    let since = starts.min().or(view.onset.map(|onset| onset.wave))?;
+    let first_failure = runs(view).map(|(_, since)| since).min();
+    first_failure.or(view.onset.map(|onset| onset.wave))
+}
 
-    let until = since + view.span().max(LONG_RUN) + MARGIN;
-    (view.now < until).then_some(until)
+/// Returns when failures that began at `since` have lasted so long that few are an outage.
+fn page_at(view: &View, since: Ms) -> Ms {
+    since + view.span().max(LONG_RUN) + MARGIN
 }
