@@ -1,5 +1,6 @@
 //! What the tracker may ask its caller. No question changes anything.
 
+use std::net::SocketAddr;
 use std::ops::{Range, RangeInclusive};
 
 use api_types::incidents::{IncidentDeploy, IncidentWitness, WitnessState};
@@ -39,6 +40,10 @@ pub struct Diagnosis {
     pub issuer: Option<String>,
     /// The era in which probes succeed, if they report that the other fails.
     pub era: Option<model::Era>,
+    /// The addresses at which the latest probes have failed.
+    pub failed_addresses: Vec<SocketAddr>,
+    /// The time between an agent's scheduled probes.
+    pub interval: Ms,
 }
 
 /// Answers questions about monitors by name, with `None` for one that does not exist. An answer

@@ -1,6 +1,7 @@
 //! The facts behind the sentences of an incident.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -76,6 +77,12 @@ pub struct MemberFacts {
     /// The agents whose late results show that what paged as an outage was a fault of only some places.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reached_by: Vec<String>,
+    /// The addresses at which the latest probes had failed at the verdict, as `IP:PORT`. Absent if none is known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_addresses: Vec<SocketAddr>,
+    /// The time between an agent's scheduled probes. Present for an outage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval_seconds: Option<u64>,
 }
 
 /// The separate periods in which a monitor had its problem.

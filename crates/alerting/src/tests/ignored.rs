@@ -77,6 +77,8 @@ impl Facts<()> for Docs {
             cause: None,
             issuer: None,
             era: None,
+            failed_addresses: Vec::new(),
+            interval: 60_000,
         }))
     }
 }

@@ -53,10 +53,12 @@ impl Tracker {
         let issuer_error = renewal_error(&access.credential);
         let mut member = member_facts(&change, &assessment, issuer_error);
         add_cause(&mut member.remark, diagnosis.cause, &assessment);
-        if transition.verdict == Verdict::Outage
-            && let Some(advice) = facts.upgrade_advice(name)
-        {
-            member.remark = with_upgrade(&member.remark, &advice, &assessment);
+        member.failed_addresses = diagnosis.failed_addresses;
+        if transition.verdict == Verdict::Outage {
+            member.interval_seconds = Some(diagnosis.interval.div_ceil(1000));
+            if let Some(advice) = facts.upgrade_advice(name) {
+                member.remark = with_upgrade(&member.remark, &advice, &assessment);
+            }
         }
         let [mut availability, mesh] = observations(change, &assessment, issuer_error);
         if let Credential::LoginEnded { url, .. } = &access.credential {

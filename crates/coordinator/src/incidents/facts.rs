@@ -227,7 +227,14 @@ impl Facts<StoreError> for Lookup<'_> {
             .service
             .failing_part(&monitor, transition, &access)
             .await;
+        let row = self.service.sources.status.summaries().get(name);
+        let failed = row
+            .map(|row| row.summary.failed_addresses)
+            .unwrap_or_default();
+        let port = monitor.spec.url.port();
         Ok(Some(Diagnosis {
+            failed_addresses: Vec::from_iter(failed.into_iter().map(|ip| (ip, port).into())),
+            interval: duration_ms(monitor.spec.interval.duration()),
             cause: self
                 .service
                 .probe_cause(&monitor, transition, &access)

@@ -10,6 +10,7 @@ mod signals;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -42,6 +43,10 @@ pub(crate) struct Summary {
     pub(crate) lead_in: Ms,
     #[serde(flatten)]
     pub(crate) signals: Signals,
+    /// The addresses at which the latest probes have failed, sorted, while the verdict is about a
+    /// fault of the server. Replicas up to release 0.9.0 do not send them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failed_addresses: Vec<IpAddr>,
     /// Number of independent agents among the monitor's agents.
     pub(crate) independent: u32,
     pub(crate) quorum: u32,
@@ -81,6 +86,7 @@ impl Summary {
             since,
             lead_in: 0,
             signals: Signals::NONE,
+            failed_addresses: Vec::new(),
             independent: 0,
             quorum: 0,
             is_drifting: false,

@@ -132,6 +132,8 @@ impl Facts<()> for Moment<'_> {
             cause: None,
             issuer: Some(ISSUER.to_owned()),
             era: Some(model::Era::Modern),
+            failed_addresses: Vec::new(),
+            interval: self.0.interval(),
         }))
     }
 }

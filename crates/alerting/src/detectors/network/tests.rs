@@ -64,6 +64,8 @@ impl Facts<()> for Fleet {
             cause: None,
             issuer: None,
             era: None,
+            failed_addresses: Vec::new(),
+            interval: 60_000,
         }))
     }
 }

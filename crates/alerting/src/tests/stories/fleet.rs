@@ -153,6 +153,8 @@ impl Facts<()> for Fleet {
             cause: None,
             issuer: None,
             era: None,
+            failed_addresses: Vec::new(),
+            interval: self.evaluators[name].policy().interval,
         }))
     }
 }

@@ -1,9 +1,12 @@
 //! Copies each monitor's state to the table of summaries.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use alerting::internal::{NetworkState, lead_in};
 use model::RegionState;
+use model::verdict::Verdict;
 use verdict::internal::finding_list;
 
 use super::tool_latency::ToolBaselines;
@@ -26,6 +29,7 @@ impl State {
             since: standing.since,
             lead_in: lead_in(&standing.evidence),
             signals: Signals::of(evaluator),
+            failed_addresses: failed_addresses(entry),
             independent: evaluator.panel().usual(),
             quorum: evaluator.quorum(),
             is_drifting: drift.is_some(),
@@ -101,6 +105,23 @@ impl State {
         summary.since = summary.since.min(entry.latest_since());
         self.summaries.update(monitor, summary);
     }
+}
+
+fn failed_addresses(entry: &MonitorEntry) -> Vec<IpAddr> {
+    let evaluator = &entry.evaluator;
+    if !matches!(
+        evaluator.standing().verdict,
+        Verdict::Outage | Verdict::Partial
+    ) {
+        return Vec::new();
+    }
+
+    let witnesses = evaluator.panel().witnesses().iter();
+    let addresses = witnesses.filter_map(|witness| {
+        let region = entry.regions.get(witness.region.as_str())?;
+        region.failed_address(&witness.agent)
+    });
+    Vec::from_iter(BTreeSet::from_iter(addresses))
 }
 
 fn network_state(entry: &MonitorEntry, tools: Option<&ToolBaselines>) -> Option<Box<NetworkState>> {
