@@ -1,12 +1,15 @@
 //! Chooses the incident that a problem belongs in.
 
-use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
+use std::net::SocketAddr;
+
+use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState, TimelineEvent};
 use assessment::internal::sides;
+use model::Reason;
 
 use super::Engine;
 use crate::engine::teams::Team;
 use crate::topic::Topic;
-use crate::{Condition, GROUP_WINDOW, Group, Header, Ms, Observation};
+use crate::{Condition, GROUP_WINDOW, Group, Header, Member, Ms, Observation};
 
 /// Number of incidents with one key that are examined, newest first.
 const MAX_CANDIDATES: usize = 16;
@@ -22,9 +25,10 @@ impl Engine {
         &mut self,
         seen: &Observation,
         condition: &Condition,
-        severity: IncidentSeverity,
+        member: &Member,
         now: Ms,
     ) -> (u64, TimelineEvent) {
+        let severity = member.severity;
         let hosting = seen.hosting();
         let is_outage = condition.group == Group::Hosting;
         let team = self.teams.of(&seen.subject, seen.monitor.as_ref());
@@ -37,7 +41,7 @@ impl Engine {
         let shares_hosting = |header: &&Header| header.common_hosting.as_deref() == Some(hosting);
         let other = self
             .find_change(seen, &team)
-            .or_else(|| self.find_group(seen, condition, &team, now));
+            .or_else(|| self.find_group(seen, condition, member, &team, now));
         // A fault spreads from agent to agent, so its monitors can start in different incidents.
         let is_settling = |it: &&Header| {
             now < it.opened_at + SETTLING
@@ -147,6 +151,7 @@ impl Engine {
         &self,
         seen: &Observation,
         condition: &Condition,
+        member: &Member,
         team: &Team,
         now: Ms,
     ) -> Option<&Header> {
@@ -171,7 +176,7 @@ impl Engine {
             Group::Hosting => {
                 let keys = [hosting_key(hosting), regional_key(hosting)];
                 let all = keys.into_iter().flat_map(|key| candidates(key, true));
-                let alike = all.filter(|header| self.is_alike(header.id, seen, condition));
+                let alike = all.filter(|header| self.is_alike(header.id, seen, condition, member));
                 alike.min_by_key(|header| std::cmp::Reverse(header.severity))
             }
             Group::Scope { is_hosting_failing } => {
@@ -184,7 +189,7 @@ impl Engine {
 
     /// Returns whether a member fails in the same way as the subject, or on the same server.
     /// A common hosting provider alone means little, because most teams have only one domain.
-    fn is_alike(&self, id: u64, seen: &Observation, condition: &Condition) -> bool {
+    fn is_alike(&self, id: u64, seen: &Observation, condition: &Condition, own: &Member) -> bool {
         let server = seen.monitor.as_ref().map(|monitor| &monitor.server);
         let members = self
             .record(id)
@@ -194,6 +199,7 @@ impl Engine {
             member.details.reason == condition.details.reason
                 && member.details.scope == condition.details.scope
                 || member.monitor.as_ref().map(|monitor| &monitor.server) == server
+                || shares_unreachable_address(member, own)
         })
     }
 
@@ -206,6 +212,29 @@ impl Engine {
         let entries = self.header(id).map(index_entries);
         self.groups.extend(entries.into_iter().flatten());
     }
+}
+
+/// Returns whether two whole servers are failing at one address, to which one of them cannot connect.
+/// That is a fault of their host, which gives each monitor the error of the moment as it stops and starts.
+fn shares_unreachable_address(one: &Member, other: &Member) -> bool {
+    fn addresses(member: &Member) -> &[SocketAddr] {
+        let facts = member.facts.present.as_ref();
+        facts.map_or(&[], |facts| &facts.failed_addresses)
+    }
+    let cannot_connect = |member: &Member| {
+        let reason = member.details.reason.as_deref();
+        matches!(
+            reason.and_then(|reason| reason.parse().ok()),
+            Some(Reason::TcpRefused | Reason::TcpTimeout | Reason::TcpUnreachable)
+        )
+    };
+
+    one.state == MemberState::Failing
+        && one.details.scope == other.details.scope
+        && (cannot_connect(one) || cannot_connect(other))
+        && addresses(one)
+            .iter()
+            .any(|address| addresses(other).contains(address))
 }
 
 /// Returns the entries of [`Engine::groups`] that lead to an incident.

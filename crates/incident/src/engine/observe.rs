@@ -185,7 +185,7 @@ impl Engine {
         let previous = previous.map(|(id, member)| (id, member.is_active()));
         member.adopt_facts(facts, &condition.details, onset);
 
-        let (id, event) = self.place(observation, condition, member.severity, now);
+        let (id, event) = self.place(observation, condition, &member, now);
         if let Some(before) = &before
             && previous.is_some_and(|(old, is_active)| is_active || old == id)
         {

@@ -1,6 +1,7 @@
 use api_types::incidents::{IncidentKind, MemberState};
 
 use super::World;
+use crate::internal::{Update, member_facts};
 
 #[test]
 fn groups_by_hosting_or_scope_for_five_minutes() {
@@ -104,4 +105,56 @@ fn writes_per_transition_do_not_grow_with_the_members() {
     assert_eq!(world.outline(), "resolved");
     let title = "m0, m1 and 9998 more monitors are down (10000 servers at h)";
     assert_eq!(world.incident(1).title, title);
+}
+
+impl World {
+    /// Applies a transition whose probes have failed at `address`.
+    fn fail_at(&mut self, monitor: &str, state: &str, address: &str) {
+        let change = self.change(monitor, state);
+        let mut facts = member_facts(&change, &change.assess(), None);
+        facts.failed_addresses = vec![address.parse().unwrap()];
+
+        let [seen, _] = change.observations();
+        let update = Update {
+            facts: Some(facts),
+            ..seen.into()
+        };
+        self.engine.handle(update, self.now());
+        self.commit();
+    }
+}
+
+#[test]
+fn a_failure_to_connect_is_one_fault_for_the_servers_at_that_address() {
+    const HOST: &str = "192.0.2.1:443";
+    for (first, second, address, pages) in [
+        ("upstream_5xx", "tcp_refused", HOST, 1),
+        ("tcp_refused", "tcp_timeout", HOST, 1),
+        ("tcp_timeout", "upstream_5xx", HOST, 1),
+        ("upstream_5xx", "server_5xx", HOST, 2),
+        ("tcp_refused", "tcp_timeout", "192.0.2.2:443", 2),
+        ("tcp_refused", "upstream_5xx", "192.0.2.1:8443", 2),
+        ("tcp_refused", "tool_error in tool lookup", HOST, 2),
+    ] {
+        let mut world = World::default();
+        world.fail_at("a@h", &format!("outage! {first}"), HOST);
+        world.restart();
+        world.wait(20);
+        world.fail_at("b@h", &format!("outage! {second}"), address);
+        assert_eq!(
+            world.incidents().len(),
+            pages,
+            "{first}, {second} at {address}"
+        );
+    }
+}
+
+#[test]
+fn a_host_that_accepts_connections_again_explains_no_new_error() {
+    let mut world = World::default();
+    world.fail_at("a@h", "outage! tcp_refused", "192.0.2.1:443");
+    world.wait(20);
+    world.set("a@h", "up");
+    world.fail_at("b@h", "outage! server_5xx", "192.0.2.1:443");
+    assert_eq!(world.incidents().len(), 2);
 }
