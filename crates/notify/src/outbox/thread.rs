@@ -19,6 +19,10 @@ const UPDATE_INTERVAL: Ms = MINUTE;
 const NEWS_DELAY: Ms = 30_000;
 /// Replaces that delay for a warning that is losing members. Its resolution usually comes first.
 const RECOVERY_DELAY: Ms = 10 * MINUTE;
+/// The most that replaces it for an outage that is losing members. The others need two scheduled probes
+/// and their results to recover, if a quota leaves no confirmations.
+const MAX_PROBE_DELAY: Ms = 2 * MINUTE;
+const RESULT_DELAY: Ms = 5000;
 /// Replaces it for a warning that only gains or loses regions. Its reader would not act differently, and
 /// a page or the resolution often comes first.
 const SPREAD_DELAY: Ms = 3 * MINUTE;
@@ -223,15 +227,19 @@ impl Thread {
             }
         };
 
-        let is_receding = !self.is_critical()
-            && view.recovered_count() > self.recovered
-            && !self.omits_member(view);
-        let delay = if is_receding {
+        let is_receding = view.recovered_count() > self.recovered && !self.omits_member(view);
+        let delay = if is_receding && !self.is_critical() {
             RECOVERY_DELAY
         } else if self.is_spreading(view) {
             SPREAD_DELAY
         } else if view.is_about_to_fall() {
             FALL_DELAY
+        } else if is_receding {
+            let probed = view
+                .outage_interval
+                .saturating_mul(2)
+                .saturating_add(RESULT_DELAY);
+            probed.clamp(NEWS_DELAY, MAX_PROBE_DELAY)
         } else {
             NEWS_DELAY
         };

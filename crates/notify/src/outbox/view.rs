@@ -40,6 +40,8 @@ pub(super) struct View<'a> {
     pub(super) is_escalated: bool,
     /// An ended login is sent at once, because a delayed warning could follow the next login.
     pub(super) has_ended_login: bool,
+    /// The longest probe interval among the members that are down.
+    pub(super) outage_interval: Ms,
     /// Why the channel no longer receives the incident, if it does not.
     pub(super) exclusion: Option<Ending>,
 }
@@ -84,6 +86,13 @@ impl Outbox {
         let mut view = View::new(incident, &audience, raised_at);
         view.has_ended_login =
             context.is_some_and(|context| context.ended_login(incident).is_some());
+        let failing = view
+            .members
+            .iter()
+            .filter(|member| member.state == MemberState::Failing);
+        let intervals =
+            failing.filter_map(|member| context?.facts.get(&member.monitor)?.interval_seconds);
+        view.outage_interval = intervals.max().unwrap_or(0).saturating_mul(1000);
 
         if queue.is_some_and(|queue| queue.capabilities.gets_reminders)
             && self.timing.hold(raised_at, now).is_none()
@@ -137,6 +146,7 @@ impl<'a> View<'a> {
             repeat: audience.repeat,
             is_escalated: audience.is_escalated,
             has_ended_login: false,
+            outage_interval: 0,
             is_weekly: false,
             expires_at: None,
             exclusion: None,

@@ -66,3 +66,34 @@ fn a_note_reaches_only_the_channels_of_its_monitors() {
     assert!(world.last_text("bank").contains("looking"));
     assert_eq!(world.log("shop"), ["opened@0"]);
 }
+
+#[test]
+fn an_update_about_a_recovered_member_waits_until_the_others_have_been_probed() {
+    // Returns the messages if `shop` recovers that many seconds after `docs`.
+    let messages = |interval_seconds: u64, lag: u64| {
+        let mut world = World::new(&["hook"], &[]);
+        let id = world.open(CRITICAL, &["docs", "shop"]);
+        world.run(100);
+
+        let docs = &mut world.incidents.get_mut(&id).unwrap().members[0];
+        docs.state = MemberState::Recovered.into();
+        docs.until = Some(Time::from_unix_ms(world.now));
+        "docs is recovering".clone_into(&mut docs.title);
+        let mut detail = IncidentDetail::from(world.incidents[&id].clone());
+        let facts = json!({ "shop": { "interval_seconds": interval_seconds } });
+        detail.facts = serde_json::from_value(facts).unwrap();
+        world
+            .outbox
+            .handle_incident_detail(id, Some(detail), world.now);
+
+        world.run(lag);
+        world.recover(id, 1);
+        world.run(50);
+        world.log("hook")
+    };
+
+    assert_eq!(messages(30, 60), ["opened@0"]);
+    assert_eq!(messages(30, 300), ["opened@0", "updated@165"]);
+    assert_eq!(messages(10, 300), ["opened@0", "updated@130"]);
+    assert_eq!(messages(u64::MAX, 300), ["opened@0", "updated@220"]);
+}
