@@ -31,6 +31,9 @@ pub(crate) struct Context {
     /// The summary of the traceroutes of the monitor in the incident's evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<String>,
+    /// Whether the traceroutes cannot explain the incident, so that short messages omit them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_trace_irrelevant: bool,
     /// The deploys whose unsent messages this one has replaced, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) earlier_deploys: Vec<Deploy>,
@@ -94,11 +97,12 @@ impl Context {
     }
 
     pub(crate) fn of(detail: &IncidentDetail) -> Self {
+        let traces = detail.trace.as_ref();
         Self {
             failures: detail.failures.iter().map(IncidentFailure::brief).collect(),
-            trace: (detail.trace.as_ref())
-                .filter(|traces| has_finding(traces, &detail.incident))
-                .map(|traces| traces.summary.clone()),
+            trace: traces.map(|traces| traces.summary.clone()),
+            is_trace_irrelevant: traces
+                .is_some_and(|traces| !has_finding(traces, &detail.incident)),
             facts: detail.facts.clone(),
             ..Self::default()
         }
@@ -131,12 +135,13 @@ impl Context {
     /// Returns up to three distinct failures of the monitors in a channel's copy of the incident.
     pub(crate) fn confined_to(&self, seen: &Incident) -> Self {
         // A channel that does not receive the traced monitor has no evidence either.
-        let trace = self.trace.clone().filter(|_| seen.evidence.is_some());
+        let traced = Self {
+            trace: self.trace.clone().filter(|_| seen.evidence.is_some()),
+            is_trace_irrelevant: self.is_trace_irrelevant,
+            ..Self::default()
+        };
         if is_about_path(seen) {
-            return Self {
-                trace,
-                ..Self::default()
-            };
+            return traced;
         }
         let mut failures: Vec<_> = self.failures.iter().collect();
         // Monitors are sorted by name.
@@ -158,8 +163,7 @@ impl Context {
         failures.retain(|it| kinds.insert((kind(it), is_regional.then_some(it.address))));
         Self {
             failures: failures.into_iter().take(MAX_FAILURES).cloned().collect(),
-            trace,
-            ..Self::default()
+            ..traced
         }
     }
 }

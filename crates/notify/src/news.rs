@@ -89,6 +89,7 @@ impl News {
             failures: Vec::from_iter(self.failure.clone()),
             facts,
             trace: context.trace.clone().filter(|_| lead.evidence.is_some()),
+            is_trace_irrelevant: context.is_trace_irrelevant,
             time_zone: context.time_zone.clone(),
             ..Context::default()
         };

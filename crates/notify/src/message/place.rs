@@ -115,7 +115,9 @@ pub(super) fn describe_briefly(
             message.fact("Address", &*addresses(incident, context));
         }
     }
-    add_trace(message, context);
+    if !context.is_trace_irrelevant {
+        add_trace(message, context);
+    }
 }
 
 fn add_trace(message: &mut Message, context: &Context) {

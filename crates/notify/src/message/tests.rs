@@ -414,3 +414,28 @@ fn a_name_that_has_moved_to_a_blocked_address_leads_to_its_dns_record() {
         "{text}"
     );
 }
+
+#[test]
+fn only_a_short_message_omits_a_trace_that_explains_nothing() {
+    let mut incident = incident("tcp_reset", "");
+    incident.regions = vec!["eu".to_owned()];
+    let event = Event::Incident {
+        change: Change::Opened,
+        incident: Box::new(incident),
+    };
+    let notification = Notification::new("id", 0, event);
+
+    for is_trace_irrelevant in [false, true] {
+        let context = Context {
+            trace: Some("All traces arrive".to_owned()),
+            is_trace_irrelevant,
+            ..Context::default()
+        };
+        let has_trace = |message: Message| message.facts.iter().any(|(label, _)| label == "Trace");
+        assert!(has_trace(Message::with(&notification, &context)));
+        assert_eq!(
+            has_trace(Message::current(&notification, &context)),
+            !is_trace_irrelevant
+        );
+    }
+}
