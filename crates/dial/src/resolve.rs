@@ -20,7 +20,7 @@ use model::Reason;
 use crate::error::DialError;
 use crate::fallback::Fallback;
 use crate::options::{Family, SetupError};
-use crate::route::has_route;
+use crate::route::{has_route, may_use_ipv6};
 use facts::{Answers, DnsFacts};
 use servers::NameServers;
 use sources::Sources;
@@ -296,7 +296,7 @@ async fn merge_families(
         Ok(first) => first,
         Err(first) => {
             return match other.await {
-                Ok(other) => unless_only_unusable(other, first),
+                Ok(other) => unless_only_unusable(other, first, may_use_ipv6),
                 Err(other) => Err(more_informative(first, other)),
             };
         }
@@ -317,24 +317,29 @@ async fn merge_families(
             first.addresses.truncate(MAX_ADDRESSES);
             Ok(first)
         }
-        Some(Err(other)) => unless_only_unusable(first, other),
+        Some(Err(other)) => unless_only_unusable(first, other, may_use_ipv6),
         None => Ok(first),
     }
 }
 
-/// Returns the failure of the query for IPv4 addresses if this host cannot use the IPv6 ones. The
-/// fault is then the name server's, and not a missing route.
-fn unless_only_unusable(found: Resolved, other: DialError) -> Result<Resolved, DialError> {
+/// Returns the failure of one family's query if this host cannot use the other family's addresses. The
+/// fault is then the name server's, and not a missing route or record.
+fn unless_only_unusable(
+    found: Resolved,
+    other: DialError,
+    may_use_ipv6: fn() -> bool,
+) -> Result<Resolved, DialError> {
     let has_failed = matches!(other.reason, Reason::DnsServfail | Reason::DnsTimeout);
-    if has_failed
-        && found
-            .addresses
-            .iter()
-            .all(|ip| ip.is_ipv6() && !has_route(*ip))
-    {
-        return Err(other);
+    if !has_failed || found.addresses.iter().any(|ip| has_route(*ip)) {
+        return Ok(found);
     }
-    Ok(found)
+
+    // Some resolvers fail every AAAA query, which explains nothing on a host without IPv6.
+    let is_failure_of_ipv6 = found.addresses.iter().all(IpAddr::is_ipv4);
+    if is_failure_of_ipv6 && !may_use_ipv6() {
+        return Ok(found);
+    }
+    Err(other)
 }
 
 /// Returns the more informative error. NXDOMAIN applies to the whole name, and a failed query says

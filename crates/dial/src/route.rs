@@ -18,6 +18,16 @@ pub fn has_route(ip: IpAddr) -> bool {
     look_up(ip).is_ok()
 }
 
+/// Returns `false` if this host is known to have no IPv6 address with which to reach another network.
+pub(crate) fn may_use_ipv6() -> bool {
+    // The fourth column is the address's scope, which is 00 for a global one.
+    let is_global = |line: &str| line.split_whitespace().nth(3) == Some("00");
+    match std::fs::read_to_string("/proc/net/if_inet6") {
+        Ok(addresses) => addresses.lines().any(is_global),
+        Err(_) => true,
+    }
+}
+
 fn look_up(ip: IpAddr) -> io::Result<()> {
     let any = match ip {
         IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),

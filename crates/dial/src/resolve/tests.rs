@@ -178,6 +178,33 @@ async fn waits_for_the_other_family_if_the_first_has_no_route() {
     }
 }
 
+/// No socket can connect to the broadcast address, or to a link-local one without a zone.
+#[test]
+fn a_failed_query_is_reported_if_the_other_familys_addresses_are_unusable() {
+    let (with_ipv6, without_ipv6): (fn() -> bool, fn() -> bool) = (|| true, || false);
+    for (address, failure, may_use_ipv6, is_reported) in [
+        ("fe80::1", Reason::DnsServfail, without_ipv6, true),
+        ("255.255.255.255", Reason::DnsServfail, with_ipv6, true),
+        ("255.255.255.255", Reason::DnsTimeout, with_ipv6, true),
+        ("255.255.255.255", Reason::DnsServfail, without_ipv6, false),
+        ("255.255.255.255", Reason::DnsNoData, with_ipv6, false),
+        ("127.0.0.1", Reason::DnsServfail, with_ipv6, false),
+    ] {
+        let found = Resolved {
+            addresses: vec![address.parse().unwrap()],
+            ttl: 1,
+            facts: DnsFacts::default(),
+        };
+        let result = unless_only_unusable(found, DialError::new(failure, ""), may_use_ipv6);
+        let reported = result.err().map(|error| error.reason);
+        assert_eq!(
+            reported,
+            is_reported.then_some(failure),
+            "{address} {failure}"
+        );
+    }
+}
+
 /// getaddrinfo(3) behaves the same with `files dns`.
 #[tokio::test]
 async fn a_name_in_the_hosts_file_resolves_only_to_its_listed_addresses() {
