@@ -288,6 +288,7 @@ async fn a_route_that_goes_with_its_server_pages_within_two_minutes_at_full_size
         .until_message(120, "CRITICAL: docs has no usable evidence")
         .await;
     assert!(page.contains("route to 10.9.1.1"), "{page}");
+    assert!(!page.contains("give the host"), "{page}");
     let history = mesh.rig.get("monitors/docs/history").await;
     assert_eq!(history["total"]["uptime"], 1.0);
 }

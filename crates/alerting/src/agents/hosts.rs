@@ -45,7 +45,7 @@ impl Hosts {
         );
         let summary = format!(
             "Some probes of {} cannot leave the host, so they do not count. `parallax status` names the \
-             monitors. Give the host {family}, or leave the agent out of their `regions`",
+             monitors. Add or restore the route, or leave the agent out of their `regions`",
             who.list
         );
         (title, summary)

@@ -242,6 +242,12 @@ impl LatestProbe {
         }
     }
 
+    pub(crate) fn has_lost_route(&self) -> bool {
+        self.facts
+            .as_ref()
+            .is_some_and(|facts| facts.has_lost_route)
+    }
+
     fn facts(&self) -> ProbeFacts {
         match &self.facts {
             Some(facts) => facts.clone(),
@@ -384,6 +390,7 @@ mod tests {
             let facts = ProbeFacts {
                 failed_address: None,
                 local_finding: None,
+                has_lost_route: false,
                 http_status,
                 failing_check,
             };

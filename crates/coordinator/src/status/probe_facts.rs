@@ -22,6 +22,9 @@ pub(crate) struct ProbeFacts {
     /// Why a failed connection could not leave the agent's host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) local_finding: Option<String>,
+    /// Whether the agent's host has lost the route on which the server last responded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_lost_route: bool,
 }
 
 /// Returns the address that a failed probe connected to, or tried to.
@@ -55,6 +58,8 @@ impl ProbeFacts {
             failing_check: FailingCheck::of(record),
             failed_address: failed_address(record),
             local_finding: local_finding(record),
+            has_lost_route: (record.host.as_ref())
+                .is_some_and(|host| host.previous_route() == v1::PreviousRoute::Lost),
         };
         (facts != Self::default()).then(|| Box::new(facts))
     }

@@ -99,8 +99,12 @@ impl Core {
     fn add_route_facts(&mut self, done: &mut FinishedProbe, facts: &mut v1::HostFacts) {
         let item = &done.item;
         let current = self.schedule.items.get(&item.monitor);
+        let mut lost_address = None;
         if let Some(failure) = &done.host.local_failure {
             let previous = self.reached.previous_route(item, failure);
+            if let Some((address, v1::PreviousRoute::Lost)) = previous {
+                lost_address = Some(address);
+            }
             local_failure::describe(failure, previous, &mut done.report, facts);
         } else if current.is_some_and(|current| current.destination == item.destination) {
             let disk = self.persistence.disk();
@@ -110,7 +114,7 @@ impl Core {
 
         if current.is_some() {
             let missing = done.host.unroutable.map(|address| MissingRoute {
-                address,
+                address: lost_address.unwrap_or(address),
                 has_name_changed: facts.local_failure() == v1::LocalFailure::NoRoute
                     && facts.previous_route() == v1::PreviousRoute::Intact,
             });

@@ -216,6 +216,16 @@ impl Watcher {
 
     /// Returns the fixes for those faults of the host that make probes inconclusive.
     fn host_fixes(&self) -> Option<String> {
+        if self
+            .last_probe
+            .as_ref()
+            .is_some_and(LatestProbe::has_lost_route)
+        {
+            return Some(
+                "check the host's routes and VPN, and the network that the server is in".to_owned(),
+            );
+        }
+
         let fixes = [
             (
                 HostFault::NoIpv4,
