@@ -294,7 +294,7 @@ fn describe_state(incident: &Incident) -> String {
 
     // The response covers every member, and the title may not name them all.
     if incident.monitors.len() > 1 {
-        lines += &format!("Monitors: {}\n", text(&incident.monitors.join(", ")));
+        lines += &format!("Monitors: {}\n", text(incident.monitors.join(", ")));
     }
     lines
 }
