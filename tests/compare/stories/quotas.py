@@ -111,8 +111,7 @@ def restarts_twice(scene: Scene, *, start: float, second: float) -> Faults:
     wait_for_window(scene, start, second)
     for agent in scene.story.agents:
         restart_during_probe(scene, agent)
-        # The restarts must be separate, so the next one does not begin with a confirmation of this one.
-        time.sleep(10)
+        time.sleep(5)
 
     yield from expect_silence(scene)
 
@@ -126,7 +125,8 @@ def limiter_story(
         partial(tool_fails, start=start),
         agents,
         new_server=lambda: Server(is_legacy=True, limiter=new_limiter()),
-        monitor={"era": "legacy", "calls": CALLS},
+        # At a shorter interval, the next scheduled probe can page in time by itself.
+        monitor={"era": "legacy", "calls": CALLS, "interval": "60s"},
         variation=Variation(seconds_to_page=20),
     )
 
@@ -171,12 +171,14 @@ STORIES = [
     limiter_story("tyk-keyless", "Tyk without a key", partial(Limiter, tyk, 0), 5),
     limiter_story("tyk-unlimited", "Tyk with an unlimited key", partial(Limiter, tyk, -1), 40),
     limiter_story("kong", "Kong with 10 requests a second", partial(Limiter, kong, 10, window=1), 75),
-    limiter_story("kong-small", "Kong with 8 requests a second", partial(Limiter, kong, 8, window=1), 180),
+    limiter_story("kong-small", "Kong with 8 requests a second", partial(Limiter, kong, 8, window=1), 140),
+    limiter_story("kong-two", "Kong, seen by two agents", partial(Limiter, kong, 10, window=1), 20, TWO),
     limiter_story("laravel", "Laravel with 60 requests a minute", partial(Limiter, laravel, 60), 110),
+    limiter_story("laravel-two", "Laravel, seen by two agents", partial(Limiter, laravel, 60), 90, OTHER_TWO),
     limiter_story("laravel-three", "Laravel, seen by three agents", partial(Limiter, laravel, 100), 30, THREE),
     limiter_story("express", "express-rate-limit with 100 requests a minute", partial(Limiter, express, 100), 120),
-    limiter_story("express-draft", "express-rate-limit with draft 8", partial(Limiter, express_draft_8, 100), 180),
-    limiter_story("envoy", "Envoy with 60 requests a minute", partial(Limiter, envoy, 60), 200),
+    limiter_story("express-draft", "express-rate-limit with draft 8", partial(Limiter, express_draft_8, 100), 140),
+    limiter_story("envoy", "Envoy with 60 requests a minute", partial(Limiter, envoy, 60), 150),
     gateway_story(
         "gateway-ample",
         "Three servers fail behind a gateway with 120 requests a minute. It pages once and promptly, without a 429.",
