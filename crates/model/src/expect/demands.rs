@@ -5,8 +5,9 @@ use serde_json::Value;
 use super::Assertion;
 use super::condition::Condition;
 
-/// Parts of a text that only an error is expected to have.
-const ERROR_WORDS: &[&str] = &[
+/// Parts of a text that only an error is expected to have. Words such as "required", "conflict" and
+/// "timeout" are also ordinary data, and would turn off the warning about a real error.
+const ERROR_PHRASES: &[&str] = &[
     "error",
     "exception",
     "fail",
@@ -18,44 +19,42 @@ const ERROR_WORDS: &[&str] = &[
     "unavailable",
     "unable",
     "cannot",
+    "could not",
     "forbidden",
     "unauthorized",
     "unauthorised",
-    "unauthenticated",
     "unsupported",
     "unrecognized",
-    "unrecognised",
-    "unexpected",
-    "unreachable",
-    "illegal",
-    "incorrect",
     "malformed",
-    "insufficient",
-    "rejected",
-    "expired",
-    "exceed",
-    "required",
-    "conflict",
-    "timeout",
-    "timed out",
-    "bad request",
+    "no such",
+    "not found",
+    "not exist",
+    "not allowed",
+    "not permitted",
+    "not supported",
+    "not valid",
+    "not a valid",
+    "not authorized",
+    "not available",
+    "not recognized",
     "already exists",
+    "is required",
+    "must be",
+    "timed out",
+    "has expired",
+    "bad request",
+    "too many",
+    "too long",
+    "too large",
     "out of range",
     "out of bounds",
     "by zero",
-    "rate limit",
 ];
 
-/// Whole words that deny or demand something, as in "does not exist", "no such" and "must be positive".
-const DENIALS: [&str; 4] = ["no", "not", "must", "too"];
-
 fn reads_like_error(text: &str) -> bool {
-    let text = text.to_ascii_lowercase().replace("n't", " not");
-    let mut words = text.split_whitespace();
-    let is_phrase = words.clone().nth(1).is_some();
-
-    ERROR_WORDS.iter().any(|word| text.contains(word))
-        || is_phrase && words.any(|word| DENIALS.contains(&word))
+    let text = text.to_ascii_lowercase();
+    let text = text.replace("can't", "cannot").replace("n't", " not");
+    ERROR_PHRASES.iter().any(|phrase| text.contains(phrase))
 }
 
 /// Returns whether an assertion requires the result to be an error. `member` is the JSON member that
@@ -120,7 +119,17 @@ mod tests {
 
     #[test]
     fn parts_of_working_results_do_not() {
-        for part in ["user", "user 0", "no", "3 notes", "tool list", "exists"] {
+        for part in [
+            "user 0",
+            "no",
+            "3 notes",
+            "exists",
+            "required",
+            "conflicts",
+            "session timeout",
+            "not scheduled",
+            "how not to deploy",
+        ] {
             assert!(!demands(part), "{part}");
         }
     }
