@@ -27,7 +27,7 @@ const MAX_ITEMS: usize = 8;
 const FEW_REQUESTS: u32 = 10;
 /// A prober takes one in this many of a scarce quota's requests. Users and other agents may share it.
 const SHARES: u32 = 4;
-/// The period of a quota that states no reset. Laravel states it only with a 429, and counts by the minute.
+/// The period of a quota that states its limit but no reset. Laravel states it only with a 429, and counts by the minute.
 const ASSUMED_RESET_SECONDS: u32 = 60;
 /// A reset of at least this many seconds (31 years) is a Unix timestamp.
 const MIN_TIMESTAMP: Duration = Duration::from_secs(1_000_000_000);
@@ -131,10 +131,12 @@ impl Quota {
                 return None;
             }
 
+            // A token bucket that states only its rest, as Spring Cloud Gateway's does, refills each second.
             let reset = reset.and_then(|reset| seconds_until(reset, now));
+            let assumed_reset = limit.map(|_| ASSUMED_RESET_SECONDS);
             Some(Self {
                 remaining: remaining.trim().parse().ok()?,
-                reset_seconds: reset.unwrap_or(ASSUMED_RESET_SECONDS),
+                reset_seconds: reset.or(assumed_reset)?,
                 limit: limit.and_then(|limit| limit.try_into().ok()),
             })
         });
@@ -279,7 +281,11 @@ mod tests {
         ] {
             assert_eq!(read(lines), Some((7, 30)), "{lines}");
         }
-        for lines in ["ratelimit-reset: 7", "ratelimit: a;r=-1;t=3"] {
+        for lines in [
+            "ratelimit-remaining: 7",
+            "ratelimit: a;r=-1;t=3",
+            "ratelimit: a;r=1;t=NaN",
+        ] {
             assert_eq!(read(lines), None, "{lines}");
         }
     }
@@ -290,8 +296,7 @@ mod tests {
             // Laravel's `ThrottleRequests::getHeaders`, unless the status is 429.
             "x-ratelimit-limit: 60\nx-ratelimit-remaining: 7",
             "ratelimit: limit=100, remaining=7",
-            "ratelimit: a;r=7",
-            "ratelimit: a;r=7;t=NaN",
+            "ratelimit: a;r=7;t=NaN\nratelimit-policy: a;q=60",
         ] {
             assert_eq!(read(lines), Some((7, 60)), "{lines}");
         }
