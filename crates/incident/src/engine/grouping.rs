@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState, TimelineEvent};
 use assessment::internal::sides;
-use model::Reason;
+use model::{Class, Reason};
 
 use super::Engine;
 use crate::engine::teams::Team;
@@ -221,17 +221,27 @@ fn shares_unreachable_address(one: &Member, other: &Member) -> bool {
         let facts = member.facts.present.as_ref();
         facts.map_or(&[], |facts| &facts.failed_addresses)
     }
-    let cannot_connect = |member: &Member| {
-        let reason = member.details.reason.as_deref();
+    let reasons =
+        [one, other].map(|member| member.details.reason.as_deref()?.parse::<Reason>().ok());
+    let cannot_connect = |reason: Reason| {
         matches!(
-            reason.and_then(|reason| reason.parse().ok()),
-            Some(Reason::TcpRefused | Reason::TcpTimeout | Reason::TcpUnreachable)
+            reason,
+            Reason::TcpRefused | Reason::TcpTimeout | Reason::TcpUnreachable
         )
+    };
+    // A server's own error shows that its host worked, so a later fault of the host is news.
+    let can_host_cause = |reason: Reason| {
+        reason.class() == Class::Network || reason.is_timeout() || reason == Reason::Upstream5xx
     };
 
     one.state == MemberState::Failing
         && one.details.scope == other.details.scope
-        && (cannot_connect(one) || cannot_connect(other))
+        && reasons
+            .iter()
+            .any(|reason| reason.is_some_and(cannot_connect))
+        && reasons
+            .iter()
+            .all(|reason| reason.is_some_and(can_host_cause))
         && addresses(one)
             .iter()
             .any(|address| addresses(other).contains(address))

@@ -132,6 +132,8 @@ fn a_failure_to_connect_is_one_fault_for_the_servers_at_that_address() {
         ("tcp_refused", "tcp_timeout", HOST, 1),
         ("tcp_timeout", "upstream_5xx", HOST, 1),
         ("upstream_5xx", "server_5xx", HOST, 2),
+        ("server_5xx", "tcp_refused", HOST, 2),
+        ("tcp_refused", "server_5xx", HOST, 2),
         ("tcp_refused", "tcp_timeout", "192.0.2.2:443", 2),
         ("tcp_refused", "upstream_5xx", "192.0.2.1:8443", 2),
         ("tcp_refused", "tool_error in tool lookup", HOST, 2),
@@ -155,6 +157,6 @@ fn a_host_that_accepts_connections_again_explains_no_new_error() {
     world.fail_at("a@h", "outage! tcp_refused", "192.0.2.1:443");
     world.wait(20);
     world.set("a@h", "up");
-    world.fail_at("b@h", "outage! server_5xx", "192.0.2.1:443");
+    world.fail_at("b@h", "outage! upstream_5xx", "192.0.2.1:443");
     assert_eq!(world.incidents().len(), 2);
 }
