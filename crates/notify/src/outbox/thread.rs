@@ -20,8 +20,9 @@ const NEWS_DELAY: Ms = 30_000;
 /// Replaces that delay for a warning that is losing members. Its resolution usually comes first.
 const RECOVERY_DELAY: Ms = 10 * MINUTE;
 /// The most that replaces it for an outage that is losing members. The others need two scheduled probes
-/// and their results to recover, if a quota leaves no confirmations.
-const MAX_PROBE_DELAY: Ms = 2 * MINUTE;
+/// and their results to recover, if a quota leaves no confirmations. The page for a member that outlasts the
+/// others comes after 2 minutes, and then replaces the update.
+const MAX_PROBE_DELAY: Ms = 2 * MINUTE + RESULT_DELAY;
 const RESULT_DELAY: Ms = 5000;
 /// Replaces it for a warning that only gains or loses regions. Its reader would not act differently, and
 /// a page or the resolution often comes first.

@@ -95,5 +95,5 @@ fn an_update_about_a_recovered_member_waits_until_the_others_have_been_probed() 
     assert_eq!(messages(30, 60), ["opened@0"]);
     assert_eq!(messages(30, 300), ["opened@0", "updated@165"]);
     assert_eq!(messages(10, 300), ["opened@0", "updated@130"]);
-    assert_eq!(messages(u64::MAX, 300), ["opened@0", "updated@220"]);
+    assert_eq!(messages(u64::MAX, 300), ["opened@0", "updated@225"]);
 }
