@@ -6,8 +6,9 @@ use mcp::internal::ListWait;
 
 /// One in this many probes also waits on the known list, because the server may have begun to replace it.
 const PROBES_PER_WAIT: u8 = 4;
-/// A list that sessions used to replace is reported once this many in a row have kept it.
-const SESSIONS_TO_KEEP: u8 = 3;
+/// A list that sessions used to replace is reported once this many in a row have kept it. Each
+/// further one delays the warning about a lost tool by an interval.
+const SESSIONS_TO_KEEP: u8 = 2;
 /// A list that was new in this many probes in a row varies by itself, as with a time in a description.
 const CHANGES_TO_VARY: u8 = 3;
 
@@ -35,7 +36,9 @@ impl Sessions {
         if self.probes == 0 {
             wait.on_known = ListWait::BRIEF.max(self.usual_wait());
         }
-        if self.changes >= CHANGES_TO_VARY && !replaces_lists {
+        if replaces_lists {
+            wait.on_new = ListWait::PATIENT;
+        } else if self.changes >= CHANGES_TO_VARY {
             wait.on_new = wait.on_known;
         }
         wait
@@ -124,8 +127,16 @@ mod tests {
         let (first, second) = (Some(FIRST), Some(SECOND));
         assert_eq!(
             reported,
-            [second, None, second, None, None, first, first, second]
+            [second, None, second, None, first, first, first, second]
         );
+    }
+
+    #[test]
+    fn sessions_that_become_slower_keep_their_contract() {
+        let mut sessions = Sessions::default();
+        for delay in [3_000, 5_000, 5_000, 5_000, 7_000] {
+            assert_eq!(probe(&mut sessions, delay, SECOND), Some(SECOND));
+        }
     }
 
     #[test]

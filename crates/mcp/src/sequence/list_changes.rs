@@ -25,6 +25,8 @@ pub struct ListWait {
     pub on_new: Duration,
     /// The wait if the first list is the known one.
     pub on_known: Duration,
+    /// A wait takes at most the probe's remaining time divided by this.
+    pub time_shares: u32,
     /// Hashes a list.
     pub hash: fn(&[Value]) -> u64,
 }
@@ -32,6 +34,8 @@ pub struct ListWait {
 impl ListWait {
     /// The wait before a list counts as a contract. It covers a slow connection to a back end.
     pub const FULL: Duration = Duration::from_secs(4);
+    /// The wait for a server that is known to replace its lists, whose slow sessions must not look like a change.
+    pub const PATIENT: Duration = Duration::from_secs(8);
     /// A wait that ends before an agent reports the probe as slow.
     pub const BRIEF: Duration = Duration::from_secs(2);
 
@@ -40,6 +44,7 @@ impl ListWait {
         known: None,
         on_new: Duration::ZERO,
         on_known: Duration::ZERO,
+        time_shares: 4,
         hash: tools_hash,
     };
 
@@ -103,7 +108,7 @@ impl Sequence {
         let first_read_at = *self.list_changes.first_read_at.get_or_insert(now);
         if let Some(wait) = self.wait_on_list() {
             let left = self.deadline.saturating_duration_since(first_read_at);
-            let end = first_read_at + wait.min(left / 4);
+            let end = first_read_at + wait.min(left / self.list_changes.policy.time_shares);
             let changes = &mut self.list_changes;
             let is_in_time = now < end;
 

@@ -92,6 +92,8 @@ impl Baseline {
         match (&self.expected, &self.write) {
             (Some(lock), _) => ListWait {
                 hash: canonical_hash,
+                // The probe waits only on a list that would otherwise fail it.
+                time_shares: 2,
                 ..ListWait::until(Some(canonical_hash(lock.surface.tools())))
             },
             (None, Some(_)) => ListWait::until(None),
