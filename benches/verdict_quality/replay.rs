@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 
 use model::Outcome;
 use serde_json::json;
-use verdict::internal::{handle_result, handle_slow_probe};
+use verdict::internal::{Cause, handle_result, handle_slow_probe, is_path_finding, recorded_first_failure};
 use verdict::{Evaluator, Mesh, Ms, Policy, Seen, Witness};
 
 use super::clock::Clock;
@@ -16,6 +16,8 @@ use super::sim::as_u64;
 
 /// An agent reports a scheduled probe as slow when it has had no response for this long.
 const SLOW_THRESHOLD: Ms = 3000;
+/// How long a target must be slow before it warns.
+const SLOW_WARNING_DELAY: Ms = 600_000;
 /// A result that arrives later than this after the probe ended was delayed by a stall. Its slow
 /// probe notice would have been delayed too, so none is simulated.
 const STALL_THRESHOLD: Ms = 1500;
@@ -356,6 +358,13 @@ impl<'a, S: Source> Replay<'a, S> {
             self.out.lines.push(line.to_string());
             let changes = Change::Target(change.at, at, change.verdict.as_str());
             self.out.changes.push(changes);
+
+            let is_slow = Cause::of(change.reason.as_deref()) == Some(Cause::Latency);
+            if is_slow && !is_path_finding(&change.evidence) {
+                let since = recorded_first_failure(&change).unwrap_or(change.at);
+                let warning_at = change.at.max(since + SLOW_WARNING_DELAY);
+                self.out.changes.push(Change::Slow(change.at, at, warning_at));
+            }
         }
         self.evaluators[at].tell(&target, &mut self.mesh);
         let is_suspected = self.evaluators[at].suspicion().is_some();

@@ -40,6 +40,8 @@ pub(crate) enum Change {
     Agent(Ms, usize, bool),
     /// A target became suspected. This is not a verdict.
     Suspected(Ms, usize),
+    /// A target became slower than usual, with the time at which its warning is due.
+    Slow(Ms, usize, Ms),
 }
 
 /// The result for one labelled episode of one target.
@@ -67,6 +69,10 @@ pub(crate) struct Score {
     /// Agent faults: labelled, detected, and reported without a label.
     pub(crate) agents: [usize; 3],
     suspected: Vec<Ms>,
+    /// Verdicts about a slow target that was not slow.
+    pub(crate) false_slowdowns: usize,
+    /// For each slowdown that was found, the time from its start until its warning is due.
+    slow_warnings: Vec<Ms>,
     pub(crate) target_ms: Ms,
     pub(crate) confirmations: u64,
     pub(crate) scheduled: u64,
@@ -96,6 +102,7 @@ impl Score {
             for (from, _) in pages(&spans) {
                 self.page(meta, &target.id, from, &own_labels, grace);
             }
+            self.slowdowns(meta, at, &own_labels, changes, grace);
             for label in &own_labels {
                 self.episode(meta, label, &spans, &own_labels, labels, grace);
                 if label.class == "outage" {
@@ -103,13 +110,40 @@ impl Score {
                         Change::Suspected(when, of) if *of == at => (label.from..label.to + grace)
                             .contains(when)
                             .then_some(*when),
-                        Change::Suspected(..) | Change::Target(..) | Change::Agent(..) => None,
+                        Change::Suspected(..) | Change::Target(..) | Change::Agent(..) | Change::Slow(..) => None,
                     });
                     self.suspected.extend(first.map(|first| first - label.from));
                 }
             }
         }
         self.agents(meta, labels, changes);
+    }
+
+    fn slowdowns(&mut self, meta: &Meta, target: usize, labels: &[&Label], changes: &[Change], grace: Ms) {
+        let mut found = BTreeSet::new();
+        for change in changes {
+            let Change::Slow(at, of, warning_at) = *change else {
+                continue;
+            };
+            if of != target {
+                continue;
+            }
+
+            let slowdown = labels.iter().find(|label| {
+                matches!(label.class.as_str(), "degraded" | "regional_slow" | "brownout")
+                    && (label.from..=label.to + grace).contains(&at)
+            });
+            match slowdown {
+                None => {
+                    self.false_slowdowns += 1;
+                    self.remarks.push(format!("{}: target {target} was not slow at {at}", meta.name));
+                }
+                Some(label) if label.class == "degraded" && found.insert(label.from) => {
+                    self.slow_warnings.push(warning_at.saturating_sub(label.from));
+                }
+                Some(_) => {}
+            }
+        }
     }
 
     fn page(&mut self, meta: &Meta, target: &str, from: Ms, own_labels: &[&Label], grace: Ms) {
@@ -230,7 +264,7 @@ impl Score {
         let faults = |agent: usize| {
             changes.iter().filter_map(move |change| match change {
                 Change::Agent(at, of, true) if *of == agent => Some(*at),
-                Change::Agent(..) | Change::Target(..) | Change::Suspected(..) => None,
+                Change::Agent(..) | Change::Target(..) | Change::Suspected(..) | Change::Slow(..) => None,
             })
         };
         for (at, agent) in meta.agents.iter().enumerate() {
@@ -291,6 +325,16 @@ impl Score {
     /// Returns the median time from the start of an outage to the first suspicion, in seconds.
     pub(crate) fn suspicion(&self) -> f64 {
         percentile(self.suspected.clone(), 0.5)
+    }
+
+    /// Returns the number of slowdowns that were found.
+    pub(crate) const fn found_slowdowns(&self) -> usize {
+        self.slow_warnings.len()
+    }
+
+    /// Returns a quantile of the time from the start of a slowdown to its warning, in seconds.
+    pub(crate) fn slow_warning(&self, share: f64) -> f64 {
+        percentile(self.slow_warnings.clone(), share)
     }
 
     pub(crate) fn false_count(&self) -> usize {

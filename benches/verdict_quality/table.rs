@@ -22,15 +22,15 @@ impl fmt::Display for Table<'_> {
         )?;
         writeln!(
             f,
-            "| | false pages | missed ≥ 120 s | missed ≥ 60 s | missed < 60 s | p50 s | p95 s | suspected p50 s | recovery p50 s | accuracy | late | flap pages | blips paged | agent faults found / extra | extra probes |"
+            "| | false pages | missed ≥ 120 s | missed ≥ 60 s | missed < 60 s | p50 s | p95 s | suspected p50 s | recovery p50 s | accuracy | late | flap pages | blips paged | agent faults found / extra | extra probes | slowdowns found / false | their warning p50 / p95 s |"
         )?;
-        writeln!(f, "|{}", "---|".repeat(15))?;
+        writeln!(f, "|{}", "---|".repeat(17))?;
         for (name, score) in self.0 {
             let (long, short) = (score.missed(60_000..), score.missed(..60_000));
             let longest = score.missed(120_000..);
             writeln!(
                 f,
-                "| {name} | {} | {} of {} | {} of {} | {} of {} | {:.1} | {:.1} | {:.1} | {:.1} | {:.3} | {} | {} | {} of {} | {} of {} / {} | {:.1} % |",
+                "| {name} | {} | {} of {} | {} of {} | {} of {} | {:.1} | {:.1} | {:.1} | {:.1} | {:.3} | {} | {} | {} of {} | {} of {} / {} | {:.1} % | {} / {} | {:.0} / {:.0} |",
                 score.false_count(),
                 longest.0,
                 longest.1,
@@ -51,6 +51,10 @@ impl fmt::Display for Table<'_> {
                 score.agents[0],
                 score.agents[2],
                 score.extra_percent(),
+                score.found_slowdowns(),
+                score.false_slowdowns,
+                score.slow_warning(0.5),
+                score.slow_warning(0.95),
             )?;
         }
         Ok(())
