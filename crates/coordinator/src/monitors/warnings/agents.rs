@@ -221,9 +221,7 @@ impl Watcher {
             .as_ref()
             .is_some_and(LatestProbe::has_lost_route)
         {
-            return Some(
-                "check the host's routes and VPN, and the network that the server is in".to_owned(),
-            );
+            return Some("check its routes and VPN".to_owned());
         }
 
         let fixes = [
