@@ -17,6 +17,7 @@
 
 pub mod assign;
 pub mod budget;
+mod gate_slots;
 pub mod hold;
 pub mod load;
 pub mod peers;
@@ -29,3 +30,9 @@ pub use budget::Budget;
 pub use hold::{Held, Holds};
 pub use load::{Demand, thin};
 pub use timetable::{Due, MAX_ABSENT, Missed, MissedReason, Timetable};
+
+/// Items for other Parallax crates. They can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::gate_slots::{is_extra, mark, regular_interval};
+}

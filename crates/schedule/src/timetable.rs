@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use crate::gate_slots;
+
 /// A slot that should be run now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Due {
@@ -50,6 +52,44 @@ struct Entry {
     interval: Duration,
     next_slot: u64,
     next_at: Instant,
+    /// The regular slot of a gate's schedule that waits for a running probe to end.
+    displaced: Option<u64>,
+    /// How many slots late the latest probe started, unless it is an extra probe of a gate.
+    delay: Option<u64>,
+}
+
+impl Entry {
+    /// Handles the start of `slot` while a probe is running. Calls `overrun` for each slot that can
+    /// no longer run.
+    fn handle_busy_slot(&mut self, slot: u64, mut overrun: impl FnMut(u64)) {
+        if gate_slots::is_extra(slot) {
+            overrun(slot);
+        } else {
+            self.displaced = Some(slot);
+        }
+
+        // A regular probe that has lasted a whole interval also counts for the next one, in history
+        // and in SLOs. Running that slot would count it twice.
+        let max_delay = self.delay.unwrap_or(gate_slots::stride(slot) - 1);
+        if let Some(regular) = self
+            .displaced
+            .take_if(|regular| slot - *regular >= max_delay)
+        {
+            overrun(regular);
+        }
+    }
+
+    /// Returns the slot that runs at the start of `slot`. A displaced slot takes the place of an
+    /// extra one, so that the target receives no more probes than the gate's schedule allows.
+    fn handle_free_slot(&mut self, slot: u64, mut overrun: impl FnMut(u64)) -> u64 {
+        let started = self.displaced.take().unwrap_or(slot);
+        if started != slot {
+            overrun(slot);
+        }
+
+        self.delay = (!gate_slots::is_extra(started)).then_some(slot - started);
+        started
+    }
 }
 
 /// The upcoming slots of all of an agent's monitors.
@@ -78,6 +118,8 @@ impl Timetable {
                 interval,
                 next_slot,
                 next_at,
+                displaced: None,
+                delay: None,
             },
         );
     }
@@ -183,6 +225,9 @@ impl Timetable {
 
     /// Returns the next slot that is due. Its monitor counts as running until [`Self::finished`] is
     /// called.
+    ///
+    /// During a deploy gate, a regular slot that finds a probe running is returned in place of the
+    /// next free slot of its interval.
     pub fn poll_due(&mut self, now: Instant) -> Option<Due> {
         if let Some(due) = self.poll_first_probe(now) {
             return Some(due);
@@ -201,19 +246,31 @@ impl Timetable {
             entry.next_slot = current + 1;
             entry.next_at = current_at + entry.interval;
             self.order.insert((entry.next_at, monitor.clone()));
-            for slot in slot.max(current.saturating_sub(MAX_ABSENT))..current {
-                self.record_missed(&monitor, slot, MissedReason::Absent);
+
+            let mut record = |slot, reason| {
+                let monitor = monitor.clone();
+                self.missed.push_back(Missed {
+                    monitor,
+                    slot,
+                    reason,
+                });
+            };
+            let has_expired = |regular: &mut u64| current - *regular >= gate_slots::stride(current);
+            if let Some(regular) = entry.displaced.take_if(has_expired) {
+                record(regular, MissedReason::Overrun);
             }
+            for slot in slot.max(current.saturating_sub(MAX_ABSENT))..current {
+                record(slot, MissedReason::Absent);
+            }
+
+            let overrun = |slot| record(slot, MissedReason::Overrun);
             if !self.running.insert(monitor.clone()) {
-                self.record_missed(&monitor, current, MissedReason::Overrun);
+                entry.handle_busy_slot(current, overrun);
                 continue;
             }
+            let slot = entry.handle_free_slot(current, overrun);
             let lag = now.saturating_duration_since(current_at);
-            return Some(Due {
-                monitor,
-                slot: current,
-                lag,
-            });
+            return Some(Due { monitor, slot, lag });
         }
     }
 
@@ -225,15 +282,6 @@ impl Timetable {
     /// Returns the next missed slot.
     pub fn poll_missed(&mut self) -> Option<Missed> {
         self.missed.pop_front()
-    }
-
-    fn record_missed(&mut self, monitor: &str, slot: u64, reason: MissedReason) {
-        let monitor = monitor.to_owned();
-        self.missed.push_back(Missed {
-            monitor,
-            slot,
-            reason,
-        });
     }
 }
 
@@ -330,6 +378,99 @@ mod tests {
         table.finished("a");
         assert_eq!(table.poll_due(t + 2 * TEN), Some(due("a", 2, 0)));
         assert_eq!(table.poll_missed(), None);
+    }
+
+    /// What a timetable did during a gate. Slots are counted from the gate's first regular one.
+    #[derive(Debug, Default)]
+    struct GateRun {
+        /// The slot that each probe reported, and the number of slots that began while it ran.
+        probes: Vec<(u64, u64)>,
+        overruns: Vec<u64>,
+    }
+
+    /// Runs 50 regular intervals. Each probe is still running when `duration()` later slots begin.
+    fn run_gate(stride: u64, mut duration: impl FnMut() -> u64) -> GateRun {
+        let first = gate_slots::mark(1_000_000, stride).next_multiple_of(stride);
+        let mut now = start();
+        let mut table = Timetable::default();
+        table.upsert("a", TEN, first, now);
+
+        let mut run = GateRun::default();
+        let mut busy_until = None;
+        for slot in 0..50 * stride {
+            if let Some(due) = table.poll_due(now) {
+                assert_eq!(busy_until, None, "probes overlap");
+                let duration = duration();
+                busy_until = Some(slot + duration);
+                run.probes.push((due.slot - first, duration));
+            }
+            if busy_until.take_if(|last| *last == slot).is_some() {
+                table.finished("a");
+            }
+            let missed = std::iter::from_fn(|| table.poll_missed());
+            run.overruns
+                .extend(missed.map(|missed| missed.slot - first));
+            now += TEN;
+        }
+        run
+    }
+
+    #[test]
+    fn each_regular_interval_has_one_probe_if_probes_outlast_a_gates_slots() {
+        for stride in [2, 3, 12] {
+            for duration in 0..stride {
+                // A fast first probe lets an extra one start.
+                let mut durations = [0].into_iter();
+                let run = run_gate(stride, || durations.next().unwrap_or(duration));
+
+                let slots = run.probes.iter().map(|(slot, _)| *slot);
+                let regular: Vec<u64> = slots.filter(|slot| slot % stride == 0).collect();
+                let expected: Vec<u64> = (0..50).map(|interval| interval * stride).collect();
+                assert_eq!(regular, expected, "{stride} {duration}");
+                assert!(run.overruns.iter().all(|slot| slot % stride != 0));
+            }
+        }
+    }
+
+    proptest::proptest! {
+        /// An SLO counts a regular probe once more for each whole interval that it lasts.
+        #[test]
+        fn no_slot_of_a_gate_is_lost_or_counted_twice(
+            stride in 1_u64..13,
+            durations in proptest::collection::vec(0_u64..30, 1..20),
+        ) {
+            let mut durations = durations.into_iter().cycle();
+            let run = run_gate(stride, || durations.next().unwrap());
+
+            let mut slots = run.overruns.clone();
+            slots.extend(run.probes.iter().map(|(slot, _)| slot));
+            slots.sort_unstable();
+            assert_eq!(slots, (0..50 * stride).collect::<Vec<_>>());
+
+            let mut uncounted = 0;
+            for (slot, duration) in run.probes.iter().filter(|(slot, _)| slot % stride == 0) {
+                assert!(slot / stride >= uncounted, "{run:?}");
+                uncounted = slot / stride + 1 + duration / stride;
+            }
+        }
+    }
+
+    #[test]
+    fn displaced_slot_does_not_run_in_a_later_interval() {
+        let regular = gate_slots::mark(1_000_000, 4);
+        let t = start();
+        let mut table = Timetable::default();
+        table.upsert("a", TEN, regular - 1, t);
+        assert_eq!(table.poll_due(t), Some(due("a", regular - 1, 0)));
+        assert_eq!(table.poll_due(t + TEN), None);
+        table.finished("a");
+
+        // The machine was suspended.
+        assert_eq!(table.poll_due(t + 6 * TEN), Some(due("a", regular + 5, 0)));
+        let missed = std::iter::from_fn(|| table.poll_missed());
+        let overruns = missed.filter(|missed| missed.reason == MissedReason::Overrun);
+        let overruns: Vec<u64> = overruns.map(|missed| missed.slot).collect();
+        assert_eq!(overruns, [regular]);
     }
 
     #[test]
