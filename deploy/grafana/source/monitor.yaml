@@ -129,7 +129,7 @@ panels:
       - { quantile: 0.95, of: parallax_probe_duration_seconds, where: 'monitor=~"$monitor",region=~"$region"', by: [region], legend: "{{region}}" }
 
   - title: Time by region and phase
-    description: DNS, connect and TLS time of a probe's first connection, and network and server time of all its requests. Median of the successful probes over 5 minutes.
+    description: DNS, connect and TLS time of a probe's first connection, and network and server time of all its requests. Median over 5 minutes. Network and server time are those of successful probes.
     kind: bars
     at: [0, 34, 8, 8]
     unit: seconds
@@ -138,7 +138,7 @@ panels:
     queries:
       - { expr: 'max by (region, phase) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region"})' }
   - title: DNS time by region
-    description: Time to resolve the server's name for a probe's first connection. Median of the successful probes over 5 minutes, and their p95 over an hour.
+    description: Time to resolve the server's name for a probe's first connection. Median over 5 minutes, and p95 over an hour. Includes probes that failed later.
     kind: lines
     at: [8, 34, 8, 8]
     unit: seconds
@@ -146,7 +146,7 @@ panels:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="dns"})', legend: "{{region}}" }
       - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="dns"})', legend: "{{region}} p95" }
   - title: Connect time by region
-    description: Time to open a probe's first connection, which is about one round trip. Median of the successful probes over 5 minutes, and their p95 over an hour.
+    description: Time to open a probe's first connection, which is about one round trip. Median over 5 minutes, and p95 over an hour. Includes probes that failed later.
     kind: lines
     at: [16, 34, 8, 8]
     unit: seconds
@@ -154,7 +154,7 @@ panels:
       - { expr: 'max by (region) (parallax_region_phase_duration_seconds{monitor=~"$monitor",region=~"$region",phase="connect"})', legend: "{{region}}" }
       - { expr: 'max by (region) (parallax_region_phase_duration_p95_seconds{monitor=~"$monitor",region=~"$region",phase="connect"})', legend: "{{region}} p95" }
   - title: TLS time by region
-    description: Duration of the TLS handshake of a probe's first connection. Median of the successful probes over 5 minutes, and their p95 over an hour.
+    description: Duration of the TLS handshake of a probe's first connection. Median over 5 minutes, and p95 over an hour. Includes probes that failed later.
     kind: lines
     at: [0, 42, 8, 8]
     unit: seconds

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_types::internal::ByPhase;
-use model::{Outcome, Phase, Step};
+use model::{Outcome, Phase, Reason, Step};
 use rpc::convert::{self, ConvertError};
 use rpc::internal::v1;
 use window::{Latencies, Rollup, Samples};
@@ -128,6 +128,41 @@ fn wrong_count() -> ConvertError {
 /// Returns whether the durations of a probe with this outcome count as latency.
 pub(crate) const fn has_latency(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Ok | Outcome::Degraded { .. })
+}
+
+/// Returns whether only the completed lookups, connections and handshakes of a probe with this
+/// outcome are timed. An internal error has none, because a stall of the agent may be in its times.
+pub(crate) const fn has_only_connection_times(outcome: &Outcome) -> bool {
+    !has_latency(outcome) && !matches!(outcome.reason(), Some(Reason::ProberInternal))
+}
+
+/// Returns the lookups, connections and handshakes that a probe without latency completed, in
+/// microseconds. Agents leave such a probe out of their windows, so nothing counts twice.
+pub(crate) fn connection_times(
+    probe: &v1::ProbeOutcome,
+    outcome: &Outcome,
+) -> impl Iterator<Item = ((Step, Phase), u64)> {
+    let detail = probe.detail.as_ref();
+    let timings = match detail {
+        Some(detail) if has_only_connection_times(outcome) => &detail.steps[..],
+        _ => &[],
+    };
+    // After a redirect, the failed phase can also include an earlier, completed connection.
+    let failed = if let Outcome::Failed(failure) = outcome {
+        Some((failure.step, failure.phase))
+    } else {
+        None
+    };
+
+    let pairs = timings.iter().zip(timings.iter().skip(1));
+    pairs.filter_map(move |(timing, next)| {
+        let step = convert::step_from(timing.step).ok()?;
+        let phase = convert::phase_from(timing.phase).ok()?;
+        let has_next_phase = next.step == timing.step && next.phase > timing.phase;
+        let is_complete = has_next_phase && failed != Some((step, phase));
+        let is_timed = is_complete && phase <= Phase::Tls && timing.us <= probe.total_us;
+        is_timed.then_some(((step, phase), timing.us))
+    })
 }
 
 /// Returns a probe's time in each phase in microseconds, without values that exceed its total.

@@ -20,20 +20,20 @@ const PHASES: Family = Family {
     level: Full,
     kind: Kind::Histogram,
     name: "parallax_probe_phase_duration_seconds",
-    help: "Duration of one phase, such as dns or tls, of one probe step.",
+    help: "Duration of one phase, such as dns or tls, of one probe step. A probe that did not succeed counts only with the dns, connect and tls phases that it completed.",
 };
 const MEDIANS: Family = Family {
     level: Standard,
     kind: Kind::Gauge,
     name: "parallax_region_phase_duration_seconds",
-    help: "Median duration of a phase in the region's successful scheduled probes of the last five minutes, or in the latest one. The phases dns, connect and tls are those of a probe's first connection. The phases network (one round trip per request) and server (the remaining wait) are sums over a probe. A phase that was not measured has no series.",
+    help: "Median duration of a phase in the region's scheduled probes of the last five minutes, or in the latest one. The phases dns, connect and tls are those of a probe's first connection, and count if they completed, even if the probe failed later. The phases network (one round trip per request) and server (the remaining wait) are sums over a successful probe. A phase that was not measured has no series.",
 };
 
 const TAILS: Family = Family {
     level: Standard,
     kind: Kind::Gauge,
     name: "parallax_region_phase_duration_p95_seconds",
-    help: "95th percentile of a phase in the region's successful scheduled probes of the last hour, as in the status API. The phases are those of parallax_region_phase_duration_seconds.",
+    help: "95th percentile of a phase in the region's scheduled probes of the last hour. The phases and probes are those of parallax_region_phase_duration_seconds.",
 };
 
 impl Page<'_> {

@@ -228,6 +228,10 @@ impl MonitorEntry {
             let began = context.is_live.then_some(began);
             region.count(outcome, is_confirmation, now, began);
         }
+        // Like an agent's latency windows, the histograms include a gate's extra probes.
+        if !context.is_replayed && !is_confirmation {
+            region.add_connection_times(record, outcome);
+        }
         if context.is_live && !is_confirmation && !is_extra {
             let phases = phase_times(record);
             region.sample(outcome, record.total_us, phases, context.observed, began);

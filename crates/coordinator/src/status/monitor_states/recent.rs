@@ -1,4 +1,5 @@
-//! The probe durations of the last hour, from which the API computes percentiles.
+//! The probe durations of the last hour, from which the API computes percentiles. A probe that
+//! did not succeed counts only towards the gauges of the phases that it completed.
 
 use std::array::from_fn;
 use std::collections::VecDeque;
@@ -64,7 +65,8 @@ struct Sample {
     /// The start of its slice in microseconds. The value wraps after 71 minutes, which is longer
     /// than [`WINDOW`].
     slice: u32,
-    total: ShortDuration,
+    /// `None` if the probe did not succeed.
+    total: Option<ShortDuration>,
     phases: ByPhase<ShortDuration>,
 }
 
@@ -89,8 +91,19 @@ fn wrapped_us(duration: Duration) -> u32 {
 }
 
 impl Recent {
-    /// Adds the duration and phases of a probe that started at `observed`.
+    /// Adds the duration and phases of a successful probe that started at `observed`.
     pub(super) fn add(&mut self, us: u64, phases: ByPhase<u64>, observed: Instant) {
+        self.insert(Some(us), phases, observed);
+    }
+
+    /// Adds the connection phases of an unsuccessful probe. Its network and server time would cover
+    /// only a part of the usual requests.
+    pub(super) fn add_failure(&mut self, phases: ByPhase<u64>, observed: Instant) {
+        let [dns, connect, tls, _, _] = phases;
+        self.insert(None, [dns, connect, tls, None, None], observed);
+    }
+
+    fn insert(&mut self, total_us: Option<u64>, phases: ByPhase<u64>, observed: Instant) {
         let start = *self.newest.get_or_insert(observed);
         let newest = self.samples.back().map_or(0, |sample| sample.slice);
         let (position, slice) = match observed.checked_duration_since(start) {
@@ -122,22 +135,30 @@ impl Recent {
         }
         let sample = Sample {
             slice,
-            total: ShortDuration::new(us),
+            total: total_us.map(ShortDuration::new),
             phases: phases.map(|us| us.map(ShortDuration::new)),
         };
         self.samples.insert(position, sample);
     }
 
-    /// Returns the percentiles of the hour before `now`, or `None` if it has no samples.
+    /// Returns the percentiles of the successful probes in the hour before `now`, or `None` if
+    /// there are none.
     pub(super) fn percentiles(&self, now: Instant) -> Option<Percentiles> {
         let (start, newest) = (self.newest?, self.samples.back()?.slice);
         let age = |it: &Sample| (now + it.age(newest)).saturating_duration_since(start);
         let first = self.samples.partition_point(|it| age(it) > WINDOW);
+        let oldest = self
+            .samples
+            .range(first..)
+            .find(|sample| sample.total.is_some())?;
+
         let quantiles = |all: &Fold| {
             let [p50, p90, p95, p99] = [0.5, 0.9, 0.95, 0.99].map(|rank| all.quantile(rank));
             Some([p50?, p90?, p95?, p99?])
         };
-        let total = self.histogram(first, |it| Some(it.total));
+        let total = self.histogram(first, |sample| sample.total);
+        let of_successes =
+            |phase: usize| self.histogram(first, |sample| sample.total.and(sample.phases[phase]));
         let [p50_us, p90_us, p95_us, p99_us] = quantiles(&total)?;
         Some(Percentiles {
             p50_us,
@@ -145,20 +166,46 @@ impl Recent {
             p95_us,
             p99_us,
             samples: total.count(),
-            window: age(self.samples.get(first)?),
-            phases_us: from_fn(|phase| quantiles(&self.histogram(first, |it| it.phases[phase]))),
+            window: age(oldest),
+            phases_us: from_fn(|phase| quantiles(&of_successes(phase))),
         })
     }
 
-    /// Returns a statistic of each phase in microseconds. Its period ends with the latest sample.
+    /// Returns a statistic of each phase in microseconds.
     pub(super) fn phases(&self, statistic: PhaseStatistic) -> ByPhase<u64> {
+        from_fn(|phase| self.phase(phase, statistic))
+    }
+
+    /// Like [`Self::phases`], but only for the phases that a failure among the `latest` probes completed.
+    pub(super) fn phases_of_failures(
+        &self,
+        statistic: PhaseStatistic,
+        latest: usize,
+    ) -> ByPhase<u64> {
+        from_fn(|phase| {
+            let mut samples = self.samples.iter().rev().take(latest);
+            samples.find(|sample| sample.total.is_none() && sample.phases[phase].is_some())?;
+            self.phase(phase, statistic)
+        })
+    }
+
+    /// Returns a statistic of one phase. Its period ends with the latest probe that succeeded or
+    /// completed the phase, so that one failing agent does not hide the phases of another.
+    fn phase(&self, phase: usize, statistic: PhaseStatistic) -> Option<u64> {
         let (window, rank) = match statistic {
             PhaseStatistic::Median => (MEDIAN_WINDOW, 0.5),
             PhaseStatistic::P95 => (WINDOW, 0.95),
         };
-        let newest = self.samples.back().map_or(0, |sample| sample.slice);
-        let first = self.samples.partition_point(|it| it.age(newest) >= window);
-        from_fn(|phase| self.histogram(first, |it| it.phases[phase]).quantile(rank))
+        let mut samples = self.samples.iter();
+        let last = samples.rfind(|sample| sample.total.or(sample.phases[phase]).is_some())?;
+
+        let newest = self.samples.back()?.slice;
+        let max_age = last.age(newest) + window;
+        let first = self
+            .samples
+            .partition_point(|sample| sample.age(newest) >= max_age);
+        self.histogram(first, |sample| sample.phases[phase])
+            .quantile(rank)
     }
 
     /// Collects one duration of each sample from the position `first` on.

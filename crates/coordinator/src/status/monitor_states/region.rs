@@ -4,14 +4,17 @@ use std::time::Instant;
 
 use api_types::internal::ByPhase;
 use model::{Outcome, Phase, RegionState, Step};
+use rpc::internal::v1;
 use verdict::Ms;
-use window::Buckets;
+use window::{Buckets, Latencies, Samples};
 
 use super::counters::{Exemplars, ProbeCounter, ProbeExemplar};
 use super::probes::{LastProbe, Probes};
 use super::recent::{Percentiles, PhaseStatistic, Recent};
 use super::{SmallMap, reason_label};
-use crate::base::latencies::{Measured, ParsedWindow, has_latency};
+use crate::base::latencies::{
+    Measured, ParsedWindow, connection_times, has_latency, has_only_connection_times,
+};
 
 /// Probe counts by outcome and reason.
 pub(crate) type Results = SmallMap<(&'static str, &'static str), ProbeCounter>;
@@ -90,7 +93,8 @@ impl Region {
         count.add(now, began);
     }
 
-    /// Adds the duration of an `ok` or `degraded` probe to the percentiles and exemplars.
+    /// Adds the duration of an `ok` or `degraded` probe to the percentiles and exemplars. Another
+    /// probe adds only its lookup, connection and handshake, for the phase gauges.
     pub(crate) fn sample(
         &mut self,
         outcome: &Outcome,
@@ -99,9 +103,13 @@ impl Region {
         observed: Instant,
         began: Ms,
     ) {
+        if has_only_connection_times(outcome) {
+            self.recent.add_failure(phases_us, observed);
+        }
         if !has_latency(outcome) {
             return;
         }
+
         let us = total_us.max(1);
         self.exemplars.add(ProbeExemplar {
             us,
@@ -155,6 +163,15 @@ impl Region {
         }
     }
 
+    /// Adds the connection phases that an unsuccessful probe completed to their histograms.
+    pub(super) fn add_connection_times(&mut self, record: &v1::ProbeOutcome, outcome: &Outcome) {
+        for (series, us) in connection_times(record, outcome) {
+            if let Ok(samples) = Samples::read(&Latencies::Sparse(vec![us])) {
+                self.buckets(Some(series)).add(&samples, us);
+            }
+        }
+    }
+
     /// Returns the histogram of one phase of one step, or of whole probes if `series` is `None`.
     pub(crate) fn buckets(&mut self, series: Option<(Step, Phase)>) -> &mut Buckets {
         match series {
@@ -192,11 +209,12 @@ impl Region {
         &self.phases
     }
 
-    /// Returns a current statistic of each phase in microseconds. There is none while all agents fail.
+    /// Returns a current statistic of each phase in microseconds. While all agents fail, only the
+    /// phases that their latest probes completed have one.
     pub(crate) fn recent_phases(&self, statistic: PhaseStatistic) -> ByPhase<u64> {
-        let mut probes = self.probes.iter().peekable();
-        if probes.peek().is_some() && !probes.any(|it| has_latency(&it.outcome)) {
-            return ByPhase::default();
+        let agents = self.probes.iter().count();
+        if agents > 0 && !self.probes.iter().any(|probe| has_latency(&probe.outcome)) {
+            return self.recent.phases_of_failures(statistic, agents);
         }
         self.recent.phases(statistic)
     }
@@ -219,8 +237,6 @@ impl Region {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use window::{Latencies, Samples};
 
     use super::*;
 
