@@ -17,6 +17,7 @@ mod results;
 mod server_login;
 mod sessions;
 mod setup;
+mod slowness;
 mod stand_ins;
 mod tool_latency;
 mod widgets;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::network_findings::NetworkFinding;
 use crate::status::{RegionStatus, Status};
+use crate::status_detail::SlowRegion;
 use crate::{Lenient, Time};
 
 /// One page of statuses.
@@ -39,7 +40,7 @@ impl<Detail> StatusList<Detail> {
     }
 }
 
-/// A monitor's verdict and regional states. Only `detail` changes with every probe.
+/// A monitor's verdict and regional states. Only `slow_regions` and `detail` change with every probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ListedStatus")]
 #[non_exhaustive]
@@ -68,6 +69,10 @@ pub struct ListedStatus<Detail = Status> {
     pub suspected_since: Option<Time>,
     /// State of the target in each region.
     pub regions: Vec<ListedRegion>,
+    /// Those of `regions` in which probes are slower than usual, by name. A region is listed before its
+    /// state becomes `degraded`. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slow_regions: BTreeMap<String, SlowRegion>,
     /// The open network findings, with only the addresses at fault and the measurements from when
     /// their agents last changed. `detail` has the latest ones.
     #[serde(default)]
@@ -99,6 +104,7 @@ impl<Detail> ListedStatus<Detail> {
             since,
             suspected_since: None,
             regions: Vec::new(),
+            slow_regions: BTreeMap::new(),
             network_findings: Vec::new(),
             stale: false,
             only_checks: None,

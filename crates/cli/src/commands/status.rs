@@ -4,6 +4,7 @@ mod findings;
 mod overview;
 mod past;
 mod phases;
+mod slow_regions;
 mod warnings;
 
 use std::time::Duration;
@@ -245,7 +246,7 @@ fn render_details(status: &StatusDetail) -> String {
             millis(latency.map(|latency| latency.p95_ms)),
         ]);
     }
-    format!("{lines}\n{}{}", table(&rows), responders(&status.regions))
+    lines + "\n" + &table(&rows) + &slow_regions::render(status) + &responders(&status.regions)
 }
 
 /// Renders a table of transitions, oldest first. Returns an empty string if there are none.

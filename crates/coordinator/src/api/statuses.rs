@@ -257,6 +257,9 @@ impl Selection {
             let regions = view.regions.iter();
             let regions = regions.filter(|it| self.regions.allows(&it.region.to_ascii_lowercase()));
             item.regions = regions.map(Into::into).collect();
+            item.slow_regions.clone_from(&view.slow_regions);
+            item.slow_regions
+                .retain(|region, _| self.regions.allows(&region.to_ascii_lowercase()));
         }
         item
     }

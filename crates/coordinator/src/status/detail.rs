@@ -5,6 +5,7 @@ mod addresses;
 pub(crate) mod encoding;
 mod latest_probes;
 mod releases;
+mod slowdown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -70,7 +71,7 @@ pub(crate) struct MonitorDetail {
     /// In milliseconds, by agent. Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) usual_round_trips: BTreeMap<String, u16>,
-    /// Empty in a brief detail. Replicas up to release 0.7.0 do not send them.
+    /// Replicas up to release 0.7.0 do not send them, and those up to 0.9.0 not in a brief detail.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) slow_regions: BTreeMap<String, SlowRegion>,
     /// Since when a failure is suspected, and how many independent agents see it.
@@ -166,7 +167,7 @@ impl MonitorDetail {
             tool_latency: Vec::new(),
             witnesses: Vec::new(),
             usual_round_trips: BTreeMap::new(),
-            slow_regions: BTreeMap::new(),
+            slow_regions: states.slow_regions(monitor, now)?,
             contract: None,
             tool_violation: None,
             twin,
@@ -188,7 +189,7 @@ impl MonitorDetail {
             verdict: view.verdict,
         };
         if !request.is_brief {
-            detail.read_costly_parts(states, monitor, now)?;
+            detail.read_costly_parts(states, monitor)?;
         }
         if request.with_failures {
             detail.failures = states.failures(monitor);
@@ -196,15 +197,9 @@ impl MonitorDetail {
         Some(detail)
     }
 
-    fn read_costly_parts(
-        &mut self,
-        states: &MonitorStates,
-        monitor: &str,
-        now: Instant,
-    ) -> Option<()> {
+    fn read_costly_parts(&mut self, states: &MonitorStates, monitor: &str) -> Option<()> {
         self.witnesses = states.witnesses(monitor)?;
         self.usual_round_trips = states.usual_round_trips(monitor)?;
-        self.slow_regions = states.slow_regions(monitor, now)?;
         self.probed_paths = states.probed_paths(monitor)?;
         self.tool_latency = states.tool_latency(monitor);
         self.contract = states.contract(monitor);

@@ -10,7 +10,7 @@ use model::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{findings, row, state_word, warnings};
+use super::{findings, row, slow_regions, state_word, warnings};
 use crate::api::Error;
 use crate::commands::route::{is_uncovered, uncovered_warning};
 use crate::table::{age, join, plural, prose, table, text};
@@ -81,12 +81,13 @@ impl Entry {
     /// Returns what deserves attention apart from the verdict.
     fn notes(&self) -> String {
         let suspicion = self.status.suspected_since.map(|_| " (failure suspected)");
+        let slow = slow_regions::note(&self.status);
         // The other notes would repeat the warnings.
         if !self.warnings.is_empty() {
-            return self.open_warnings() + suspicion.unwrap_or_default();
+            return self.open_warnings() + &slow + suspicion.unwrap_or_default();
         }
 
-        let mut notes = findings::note(&self.status);
+        let mut notes = slow + &findings::note(&self.status);
         notes.extend(self.status.is_ignored.then_some(" (ignored)"));
         notes.extend(suspicion);
         if let Some(rollout) = &self.status.rollout {
@@ -145,8 +146,8 @@ fn for_pipe(entries: Vec<Entry>) -> String {
     let mut rows = vec![["MONITOR", "VERDICT", "SCOPE", "SINCE", "URL", "WHY"].map(str::to_owned)];
     for entry in entries {
         let [monitor, verdict, scope, since, url, why] = row(&entry.status);
-        let why =
-            why + &prose(&(findings::note(&entry.status) + &entry.open_warnings() + &entry.mark()));
+        let notes = findings::note(&entry.status) + &entry.open_warnings() + &entry.mark();
+        let why = why + &prose(&slow_regions::note(&entry.status)) + &prose(&notes);
         rows.push([monitor, verdict, scope, since, url, why]);
     }
     table(&rows)

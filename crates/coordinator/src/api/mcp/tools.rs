@@ -27,7 +27,8 @@ const TOOLS: [(&str, &str, &str); 6] = [
         "list_statuses",
         "listStatuses",
         "List the monitored MCP servers, each with its current verdict and its state in every \
-         region. If the result has `next_cursor`, pass it as `cursor` to get more.",
+         region. `slow_regions` has the current and the usual latency of the regions that are \
+         slow. If the result has `next_cursor`, pass it as `cursor` to get more.",
     ),
     (
         "get_status",

@@ -77,10 +77,16 @@ impl<'a> Explanation<'a> {
         }
 
         why += &failed_checks(view, errors);
-        why += &slow_tools(view);
+        if !self.has_slowdown_stopped() {
+            why += &slow_tools(view);
+        }
         why += &login_note(state, monitor, view);
         why += &probe_notes(view);
         why + &result_note(state, monitor)
+    }
+
+    fn has_slowdown_stopped(&self) -> bool {
+        self.view.is_slow_server() && super::is_recovering(self.state, self.monitor)
     }
 
     fn verdict(&self, errors: Errors) -> String {
@@ -102,6 +108,10 @@ impl<'a> Explanation<'a> {
             _ if self.monitor.spec.is_paused() => PAUSED_EXPLANATION.to_owned(),
             Some(active) if current.verdict == Verdict::Maintenance => {
                 maintenance::explanation(active)
+            }
+            _ if self.has_slowdown_stopped() => {
+                "Recovering: the target was slower than usual, but its latest probes are not"
+                    .to_owned()
             }
             _ if let Some(share) = view.share
                 && super::is_recovering(self.state, self.monitor) =>
