@@ -18,6 +18,7 @@ mod listing;
 mod paths;
 mod rows;
 mod search;
+mod slowdowns;
 mod source;
 mod tasks;
 mod unreadable;
@@ -235,6 +236,7 @@ impl Incidents {
         }
         if let Some(detail) = &mut incident {
             self.add_gitops_state(&mut detail.incident).await?;
+            self.restate_slowdowns(vec![detail]).await;
         }
         Ok(incident)
     }

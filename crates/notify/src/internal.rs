@@ -12,6 +12,7 @@ pub use crate::outbox::attempts::is_for_former_destination;
 pub use crate::outbox::incidents::{announced_revision, pause_routing, resume_routing};
 pub use crate::outbox::rewind::rewind;
 pub use crate::outbox::routing::{agent_warning_channels, has_labels, mesh_owners};
+pub use crate::outbox::slowdowns::due_slowdowns;
 pub use crate::outbox::timing::Timing;
 pub use crate::readiness::{HeartbeatGate, Unready, Watched, is_working, unready};
 pub use crate::recipients::{Recipient, is_channel_used, recipients, team};

@@ -29,6 +29,7 @@ mod queue;
 mod reports;
 pub(crate) mod rewind;
 pub(crate) mod routing;
+pub(crate) mod slowdowns;
 mod storage;
 #[cfg(test)]
 mod tests;

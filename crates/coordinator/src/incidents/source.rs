@@ -77,7 +77,12 @@ impl IncidentSource for Incidents {
                     result => result.map(|detail| (id, detail)),
                 }
             });
-            details.buffered(CONCURRENT_READS).try_collect().await
+            let mut states: IncidentStates =
+                details.buffered(CONCURRENT_READS).try_collect().await?;
+
+            let found = Vec::from_iter(states.iter_mut().filter_map(|(_, detail)| detail.as_mut()));
+            self.restate_slowdowns(found).await;
+            Ok(states)
         };
         read.boxed()
     }

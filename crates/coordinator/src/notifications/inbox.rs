@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use model::MonitorId;
 use notify::Event;
+use notify::internal::due_slowdowns;
 use notify::outbox::Subject;
 use serde::{Deserialize, Serialize};
 use store::{Collection, Store as _, StoreError, Transaction};
@@ -67,6 +68,9 @@ impl Notifier {
                 Err(error) => tracing::error!(%key, %error, "skipping an unreadable notification"),
             }
         }
+        // New figures mark no incident as changed, so they are read just before a message.
+        let due = due_slowdowns(&self.lock().pager.outbox, self.now());
+        ids.extend(due);
         let incidents = self.incidents(Vec::from_iter(ids)).await?;
         let (is_full, now) = (page.len() == PAGE_SIZE, self.now());
         let mut state = self.lock();

@@ -11,6 +11,7 @@ mod recipients;
 mod routes;
 mod services;
 mod shared;
+mod slowdowns;
 mod timing;
 mod truth;
 

@@ -15,6 +15,8 @@ use crate::context::is_about_path;
 
 const CHANGED_TOOLS: &str = "If the change is not intended, roll the server back. If it is, approve it on the incident's page.";
 const HANG: &str = "Check the server's load and dependencies. Is it a cold start?";
+const SLOW: &str = "Start with the part that rose most: DNS, connecting, TLS, the network, or the \
+                    server and the services that it waits for.";
 /// What else can cause a timeout.
 const COLD_START: &str = "If the server scales to zero, this may be a cold start: keep it warm, or raise \
                           the monitor's step_timeout to 60s and total_timeout to 90s.";
@@ -173,7 +175,9 @@ impl Problem<'_> {
 
         let code = self.reason.map(Reason::as_str);
         let advice = code.or(incident.reason.as_deref()).and_then(next_step);
-        if let Some(place) = self.local_place() {
+        if assessment.cause == Cause::Latency {
+            steps.push(Specific(SLOW.to_owned()));
+        } else if let Some(place) = self.local_place() {
             steps.extend(local_steps(self.reason, advice, &place));
         } else if assessment.part == Part::Login {
             steps.push(Specific(login::NEXT_STEP.to_owned()));
