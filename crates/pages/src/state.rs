@@ -253,8 +253,18 @@ impl Stateful for Status {
 
 /// Returns the state of a region. One that has only the monitor's ignored problem is drawn as healthy.
 pub(crate) fn of_region(region: &RegionStatus, status: &StatusDetail) -> State {
-    if status.is_ignored && region.state == RegionState::Degraded {
+    let is_degraded = region.state == RegionState::Degraded;
+    let is_slow = status.slow_regions.contains_key(&region.region);
+    // The API's state follows a slowdown only after 5 minutes.
+    let is_newly_slow = is_slow && region.state == RegionState::Ok;
+    let was_slow = !is_slow && is_degraded && region.reason.as_deref() == Some("latency");
+
+    if status.is_ignored && (is_degraded || is_newly_slow) {
         Tone::Up.named("Ignored")
+    } else if is_newly_slow {
+        Tone::Degraded.named("Slow")
+    } else if was_slow && status.is_recovering {
+        Tone::Unknown.named("Recovering")
     } else {
         region.shown()
     }
@@ -283,5 +293,38 @@ impl Stateful for Incident {
         } else {
             self.severity.shown()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::tests::sample;
+
+    fn first_region(status: Value) -> State {
+        let status: StatusDetail = serde_json::from_value(status).unwrap();
+        of_region(&status.regions[0], &status)
+    }
+
+    #[test]
+    fn slow_region_is_not_ok_before_its_state_changes() {
+        let mut status = sample::status("docs", "up", 60);
+        let region = status["regions"][0]["region"].as_str().unwrap().to_owned();
+        status["slow_regions"] = json!({ region: { "current_ms": 2400, "usual_ms": 125 } });
+
+        let state = first_region(status);
+        assert_eq!((state.tone, &*state.word), (Tone::Degraded, "Slow"));
+    }
+
+    #[test]
+    fn region_whose_slowdown_has_stopped_is_recovering() {
+        let mut status = sample::status("docs", "degraded", 600);
+        status["is_recovering"] = json!(true);
+        status["regions"][0]["state"] = json!("degraded");
+        status["regions"][0]["reason"] = json!("latency");
+
+        assert_eq!(first_region(status).word, "Recovering");
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::history::History;
 use api_types::internal::StatusDetail;
+use api_types::status::RegionStatus;
 use api_types::statuses::OnlyChecks;
 
 use super::Query;
@@ -34,11 +35,7 @@ impl OverviewRow {
 
     /// Returns the state in a region. The word is the latency if the region is healthy or only slow.
     pub(super) fn cell(&self, region: &str) -> Option<State> {
-        let found = self
-            .status
-            .regions
-            .iter()
-            .find(|found| found.region == region)?;
+        let found = self.region(region)?;
         let state = crate::state::of_region(found, &self.status);
         let slow = self.status.slow_regions.get(region);
 
@@ -56,9 +53,21 @@ impl OverviewRow {
         })
     }
 
-    /// Returns the usual latency of a region that is slow.
-    pub(super) fn usual_latency(&self, region: &str) -> Option<String> {
-        Some(self.status.slow_regions.get(region)?.usual_ms.ms())
+    /// Returns the usual latency of a region that is slow, or the period of a healthy region's median.
+    pub(super) fn cell_note(&self, region: &str) -> Option<String> {
+        if let Some(slow) = self.status.slow_regions.get(region) {
+            return Some(format!("usually {}", slow.usual_ms.ms()));
+        }
+
+        let found = self.region(region)?;
+        let period = found.latency.as_ref()?.window_seconds.duration();
+        let is_healthy = crate::state::of_region(found, &self.status).tone == Tone::Up;
+        is_healthy.then(|| format!("{period} median"))
+    }
+
+    fn region(&self, name: &str) -> Option<&RegionStatus> {
+        let mut regions = self.status.regions.iter();
+        regions.find(|region| region.region == name)
     }
 
     /// Returns the first labels that are short enough to show and not yet in the filter, as `NAME=VALUE`.
