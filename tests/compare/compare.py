@@ -100,7 +100,7 @@ def main() -> int:
     stories = select(arguments.filter)
     check_requirements(builds, arguments.logs)
 
-    print(f"Stories to play: {len(stories)}. This takes up to 12 minutes.", file=sys.stderr)
+    print(f"Stories to play: {len(stories)}. This takes up to 12 minutes, or 19 with slowness.", file=sys.stderr)
     results = play(builds, stories, arguments.logs)
     print_report(stories, results, arguments.verbose)
 

@@ -3,7 +3,9 @@
 import json
 import os
 import subprocess
+import threading
 import time
+import urllib.parse
 import urllib.request
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -34,6 +36,8 @@ class Mesh:
         self._binaries = binaries
         self._agents = agents
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._browser: urllib.request.OpenerDirector | None = None
+        self._browser_lock = threading.Lock()
 
         create_ca()
         tls = certificate(list(CANARIES))
@@ -73,6 +77,19 @@ class Mesh:
         with urllib.request.urlopen(urllib.request.Request(f"{API}/api/v1/{path}", data, headers), timeout=45) as reply:
             answer: Json = json.loads(reply.read() or "{}")
         return answer
+
+    def page(self, path: str) -> str:
+        """Returns a page of the web UI."""
+        with self._browser_lock:
+            if not self._browser:
+                browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+                form = urllib.parse.urlencode({"key": KEY_FILE.read_text().strip()})
+                browser.open(f"{API}/ui/login", form.encode(), timeout=45).close()
+                self._browser = browser
+
+            with self._browser.open(f"{API}{path}", timeout=45) as reply:
+                html: str = reply.read().decode()
+        return html
 
     def try_cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"PARALLAX_API": API, "PARALLAX_API_KEY_FILE": str(KEY_FILE)}

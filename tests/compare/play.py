@@ -18,8 +18,12 @@ from result import Result
 from scene import END, WARM_UP, NotJudged, Scene
 from stories import STORIES
 
-# A story that has not ended by then is not judged.
-DEADLINE = END + 180
+# A story that has not ended this long after its end is not judged.
+GRACE = 180
+
+
+def deadline(scene: Scene) -> int:
+    return max(END, scene.story.end) + GRACE
 
 
 def apply_resources(mesh: Mesh, scenes: list[Scene]) -> None:
@@ -105,14 +109,14 @@ def main(binaries: str, directory: str, *names: str) -> None:
     apply_resources(mesh, scenes)
 
     zero = time.monotonic() + WARM_UP
-    results = {name: Result(error=f"the story did not end within {DEADLINE} s") for name in names}
+    results = {scene.story.name: Result(error=f"the story did not end within {deadline(scene)} s") for scene in scenes}
     threads = []
     for scene in scenes:
         scene.zero = zero
         threads.append(threading.Thread(target=play, args=(scene, results), daemon=True))
         threads[-1].start()
-    for thread in threads:
-        thread.join(max(0, zero + DEADLINE - time.monotonic()))
+    for scene, thread in zip(scenes, threads, strict=True):
+        thread.join(max(0, deadline(scene) - scene.now()))
 
     print(json.dumps({name: asdict(result) for name, result in results.items()}), flush=True)
     # The kernel ends all other processes of the namespace with this one.

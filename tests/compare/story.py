@@ -39,4 +39,6 @@ class Story:
     ipv4_prefix: str = "10.50"
     # Adds a PagerDuty channel to the webhook.
     has_pagerduty: bool = False
+    # The second by which the story has ended, if that is later than `scene.END`.
+    end: int = 0
     variation: Variation = field(default_factory=Variation)

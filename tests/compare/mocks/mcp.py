@@ -29,6 +29,17 @@ class Session:
 
 
 @dataclass
+class Timing:
+    """How long the server took over one connection, from its start to its latest response."""
+
+    client: str
+    start: float  # `time.monotonic()`
+    seconds: float = 0
+    # Only whole probes call a tool.
+    calls: int = 0
+
+
+@dataclass
 class Server:
     """Speaks either revision 2026-07-28, or with `is_legacy` 2025-11-25 with sessions."""
 
@@ -50,7 +61,11 @@ class Server:
     resets: Callable[[str], bool] | None = None
     # Called with the client's address before each POST is answered.
     on_request: Callable[[str], None] | None = None
+    # Returns the seconds to wait, for the client's address and a step: `tls`, a called tool's name or another method.
+    latency: Callable[[str, str], float] | None = None
 
+    # The connections that have ended, if the server has a `latency`.
+    timings: list[Timing] = field(default_factory=list)
     first_failure: float | None = None  # `time.monotonic()`
     sessions: dict[str, Session] = field(default_factory=dict)
     session_count: int = 0
@@ -135,7 +150,17 @@ class McpHandler(Handler):
                 # The listener would otherwise end the connection in an orderly way first.
                 socket.close(self.connection.detach())
                 return
-        super().handle()
+
+        self.timing = Timing(self.client_address[0], time.monotonic())
+        timed = [server for server in self.servers.values() if server.latency]
+        try:
+            # The handshake begins with the first read.
+            for server in timed:
+                self._delay(server, "tls")
+            super().handle()
+        finally:
+            for server in timed:
+                server.timings.append(self.timing)
 
     def do_POST(self) -> None:
         request = self.read_json()
@@ -144,6 +169,10 @@ class McpHandler(Handler):
             return self.reply(404)
         if server.on_request:
             server.on_request(self.client_address[0])
+
+        is_call = request.get("method") == "tools/call"
+        self._delay(server, request["params"]["name"] if is_call else request.get("method", ""))
+        self.timing.calls += is_call
 
         headers: Headers = {}
         if server.limiter:
@@ -182,6 +211,11 @@ class McpHandler(Handler):
         if server := self.target:
             server.sessions.pop(self.session_id, None)
         self.reply(200)
+
+    def _delay(self, server: Server, step: str) -> None:
+        if server.latency:
+            time.sleep(server.latency(self.timing.client, step))
+            self.timing.seconds = time.monotonic() - self.timing.start
 
     def _announce_change(self, server: Server) -> None:
         is_announced = False
