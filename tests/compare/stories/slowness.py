@@ -1,8 +1,7 @@
 """Servers that become slow. Every reported latency is compared with the mock's own log."""
 
-import itertools
+import random
 import re
-from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -169,7 +168,7 @@ def during_gate(scene: Scene) -> Faults:
     scene.server.version = "2.0"
     scene.mesh.api("deploys", {"monitors": [monitor], "version": "2.0"})
     # The limit lets the gate probe for its whole time, instead of rolling back at once.
-    scene.mesh.api("gates", {"monitor": monitor, "max_p95": "9s"})
+    scene.mesh.api("gates", {"monitor": monitor, "max_p95": "9s", "for": "10m"})
     yield from expect_warning(scene)
 
 
@@ -203,9 +202,10 @@ def recovers(scene: Scene) -> Faults:
 
 
 def one_in_five(scene: Scene) -> Faults:
-    calls: defaultdict[str, itertools.count[int]] = defaultdict(itertools.count)
+    # Evenly spaced slow probes would never come in pairs. The seeds give both builds the same ones.
+    draws = {scene.network.address(agent): random.Random(agent.name) for agent in NEAR}
     scene.at(START)
-    delay(scene, lambda client, step: ADDED if step == "search" and next(calls[client]) % 5 == 0 else 0)
+    delay(scene, lambda client, step: ADDED if step == "search" and draws[client].random() < 0.2 else 0)
 
     scene.at(WARNED_BY)
     yield from map(str, scene.messages()[:1])
@@ -213,14 +213,14 @@ def one_in_five(scene: Scene) -> Faults:
         yield f"the verdict changed {count} times"
 
 
-def story(name: str, description: str, play: Play) -> Story:
+def story(name: str, description: str, play: Play, interval: str = "10s") -> Story:
     return Story(
         name,
         description,
         play,
         agents=NEAR,
         new_server=new_server,
-        monitor={"interval": "10s", "era": "modern", "calls": [{"name": "search"}, {"name": "fetch"}]},
+        monitor={"interval": interval, "era": "modern", "calls": [{"name": "search"}, {"name": "fetch"}]},
         end=END,
         variation=Variation(messages=1),
     )
@@ -230,7 +230,7 @@ STORIES = [
     story("slow-step", "Probes become 2.4 s slower. One warning, and true figures everywhere.", step),
     story("slow-twice", "A slow server slows again before its warning, which has the later figures.", two_steps),
     story("slow-edited", "A label is edited just before the server slows. One warning.", after_edit),
-    story("slow-gated", "A slow release is gated. It stays degraded, with one warning.", during_gate),
+    story("slow-gated", "A slow release is gated. It stays degraded, with one warning.", during_gate, "20s"),
     story("slow-region", "The server is slow for one region. One warning, which names it.", one_region),
     story(
         "slow-tool",
