@@ -32,6 +32,7 @@ pub(crate) fn result<'a>(
             handshake_us: micros(ROUND_TRIPS * round_trip),
             network_us: micros(ROUND_TRIPS * round_trip),
             address,
+            ..Timing::default()
         },
         Some(_) | None => Timing {
             address,
@@ -51,6 +52,7 @@ pub(crate) fn result<'a>(
         timing: Some(timing),
         are_calls_paused: false,
         quota: None,
+        is_extra: false,
         is_replayed: false,
     }
 }

@@ -5,7 +5,9 @@ use std::collections::BinaryHeap;
 
 use model::Outcome;
 use serde_json::json;
-use verdict::internal::{Cause, handle_result, handle_slow_probe, is_path_finding, recorded_first_failure};
+use verdict::internal::{
+    Cause, handle_result, handle_slow_probe, is_path_finding, recorded_first_failure,
+};
 use verdict::{Evaluator, Mesh, Ms, Policy, Seen, Witness};
 
 use super::clock::Clock;
@@ -363,7 +365,9 @@ impl<'a, S: Source> Replay<'a, S> {
             if is_slow && !is_path_finding(&change.evidence) {
                 let since = recorded_first_failure(&change).unwrap_or(change.at);
                 let warning_at = change.at.max(since + SLOW_WARNING_DELAY);
-                self.out.changes.push(Change::Slow(change.at, at, warning_at));
+                self.out
+                    .changes
+                    .push(Change::Slow(change.at, at, warning_at));
             }
         }
         self.evaluators[at].tell(&target, &mut self.mesh);

@@ -1,6 +1,8 @@
 //! Scores verdicts against the ground-truth labels. Apart from [`affects_most`], the rules match those
 //! of the scorer that comes with the recorded scenarios, so the results are comparable.
 
+mod slowdowns;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 
@@ -110,40 +112,16 @@ impl Score {
                         Change::Suspected(when, of) if *of == at => (label.from..label.to + grace)
                             .contains(when)
                             .then_some(*when),
-                        Change::Suspected(..) | Change::Target(..) | Change::Agent(..) | Change::Slow(..) => None,
+                        Change::Suspected(..)
+                        | Change::Target(..)
+                        | Change::Agent(..)
+                        | Change::Slow(..) => None,
                     });
                     self.suspected.extend(first.map(|first| first - label.from));
                 }
             }
         }
         self.agents(meta, labels, changes);
-    }
-
-    fn slowdowns(&mut self, meta: &Meta, target: usize, labels: &[&Label], changes: &[Change], grace: Ms) {
-        let mut found = BTreeSet::new();
-        for change in changes {
-            let Change::Slow(at, of, warning_at) = *change else {
-                continue;
-            };
-            if of != target {
-                continue;
-            }
-
-            let slowdown = labels.iter().find(|label| {
-                matches!(label.class.as_str(), "degraded" | "regional_slow" | "brownout")
-                    && (label.from..=label.to + grace).contains(&at)
-            });
-            match slowdown {
-                None => {
-                    self.false_slowdowns += 1;
-                    self.remarks.push(format!("{}: target {target} was not slow at {at}", meta.name));
-                }
-                Some(label) if label.class == "degraded" && found.insert(label.from) => {
-                    self.slow_warnings.push(warning_at.saturating_sub(label.from));
-                }
-                Some(_) => {}
-            }
-        }
     }
 
     fn page(&mut self, meta: &Meta, target: &str, from: Ms, own_labels: &[&Label], grace: Ms) {
@@ -264,7 +242,10 @@ impl Score {
         let faults = |agent: usize| {
             changes.iter().filter_map(move |change| match change {
                 Change::Agent(at, of, true) if *of == agent => Some(*at),
-                Change::Agent(..) | Change::Target(..) | Change::Suspected(..) | Change::Slow(..) => None,
+                Change::Agent(..)
+                | Change::Target(..)
+                | Change::Suspected(..)
+                | Change::Slow(..) => None,
             })
         };
         for (at, agent) in meta.agents.iter().enumerate() {
@@ -325,16 +306,6 @@ impl Score {
     /// Returns the median time from the start of an outage to the first suspicion, in seconds.
     pub(crate) fn suspicion(&self) -> f64 {
         percentile(self.suspected.clone(), 0.5)
-    }
-
-    /// Returns the number of slowdowns that were found.
-    pub(crate) const fn found_slowdowns(&self) -> usize {
-        self.slow_warnings.len()
-    }
-
-    /// Returns a quantile of the time from the start of a slowdown to its warning, in seconds.
-    pub(crate) fn slow_warning(&self, share: f64) -> f64 {
-        percentile(self.slow_warnings.clone(), share)
     }
 
     pub(crate) fn false_count(&self) -> usize {

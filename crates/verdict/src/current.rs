@@ -35,6 +35,11 @@ impl CurrentVerdict {
             || self.verdict == Verdict::Unknown && self.cause() == Some(Cause::WeaklyAttested)
     }
 
+    /// Returns whether the verdict is that the target is slower than usual for most agents.
+    pub(crate) fn is_about_slow_target(&self) -> bool {
+        self.has_cause(Some(Cause::Latency)) && !self.is_about_paths()
+    }
+
     pub(crate) fn is_about_paths(&self) -> bool {
         crate::labels::is_path_finding(&self.evidence)
     }

@@ -81,6 +81,7 @@ pub(crate) mod overdue;
 pub(crate) mod probe_result;
 pub(crate) mod recovery;
 mod self_tests;
+pub(crate) mod slowness;
 
 pub use crate::current::CurrentVerdict;
 pub use crate::stages::reports::region::RegionView;

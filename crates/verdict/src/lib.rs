@@ -60,8 +60,7 @@ pub mod internal {
     };
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::findings::{
-        finding_list, network_findings, rollout, slow_probes, stop_address_checks,
-        usual_round_trips,
+        finding_list, network_findings, rollout, stop_address_checks, usual_round_trips,
     };
     pub use crate::evaluator::overdue::{
         has_lost_route, overdue_evidence, unserved_since, was_never_allowed,
@@ -70,6 +69,7 @@ pub mod internal {
         ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
     };
     pub use crate::evaluator::recovery::{is_recovering, may_have_relapsed};
+    pub use crate::evaluator::slowness::{accept_slowdown, handle_other_work, slow_probes};
     pub use crate::excuse::{
         Canaries, Durations, Examination, Excuse, HostFacts, PreviousRoute, removes_vote,
     };

@@ -19,6 +19,7 @@ use super::runner::{RUNNING_GATES, RunningGate};
 use super::{DeployError, Deploys, RecordFilter, Requester, now_ms};
 use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
+use crate::scheduling::placement::Update;
 
 /// Number of a monitor's latest gates, and of its markers, that a new or decided gate reads.
 pub(super) const LONG_HISTORY: usize = 200;
@@ -174,7 +175,18 @@ impl Deploys {
                 previous,
             });
         };
-        self.amend(requester, id, apply).await
+        let was_promoted = self.gate(requester, id).await?.decision == Decision::Promote;
+        let gate = self.amend(requester, id, apply).await?;
+
+        if decision == Decision::Promote
+            && !was_promoted
+            && let Ok(monitor) = gate.monitor.parse()
+        {
+            self.assigner
+                .placement
+                .send(Update::AcceptSlowdown(monitor));
+        }
+        Ok(gate)
     }
 
     /// Changes a gate outside of the runner. The gate ends unless it is still pending or armed.

@@ -18,6 +18,7 @@ use crate::fleet::connections::Identity;
 use crate::ingest::admission::{Admission, PreviousInterval};
 use crate::status::detail::encoding;
 use crate::status::monitor_states::MonitorStates;
+use crate::status::monitor_states::work::Work;
 
 /// One decision. The updates of a monitor must be applied in the order in which they were sent.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -54,6 +55,8 @@ pub(crate) enum Update {
     },
     /// The preceding [`Self::Spec`] also changed options that decide whether a probe succeeds.
     OptionsEdited(MonitorId),
+    /// A person has accepted the monitor's present slowdown. Replicas up to release 0.9.0 skip this.
+    AcceptSlowdown(MonitorId),
     /// A monitor was deleted.
     Remove(MonitorId),
     /// An agent's quarantine began or ended.
@@ -77,6 +80,7 @@ impl Update {
     /// Creates the update for a monitor that was created or changed.
     pub(crate) fn spec(monitor: Monitor, options: &MonitorOptions) -> Self {
         Self::Spec(Box::new(PlacedMonitor {
+            work: Some(Work::of(&monitor.spec, options)),
             monitor,
             requires_public_ipv4: options.requires_public_ipv4(),
             skips_address_checks: !options.address_checks,
@@ -95,6 +99,7 @@ impl Update {
             | Self::Deploy { id, .. }
             | Self::SlowProbe { id, .. }
             | Self::OptionsEdited(id)
+            | Self::AcceptSlowdown(id)
             | Self::Remove(id) => Some(id),
             Self::Quarantine { .. } | Self::RemoveAgent(_) | Self::Started => None,
         }
@@ -112,6 +117,7 @@ pub(crate) struct PlacedMonitor {
     skips_address_checks: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     ignores_slowness: bool,
+    work: Option<Work>,
 }
 
 #[derive(Deserialize)]
@@ -126,6 +132,9 @@ struct PlacedFields {
     skips_address_checks: bool,
     #[serde(default)]
     ignores_slowness: bool,
+    /// Replicas up to release 0.9.0 do not send it.
+    #[serde(default)]
+    work: Option<Work>,
 }
 
 impl From<PlacedFields> for PlacedMonitor {
@@ -139,6 +148,7 @@ impl From<PlacedFields> for PlacedMonitor {
             requires_public_ipv4: fields.requires_public_ipv4,
             skips_address_checks: fields.skips_address_checks,
             ignores_slowness: fields.ignores_slowness,
+            work: fields.work,
         }
     }
 }
@@ -260,6 +270,9 @@ impl Placement {
         match update {
             Update::Spec(placed) => {
                 states.set(&placed.monitor, now);
+                if let Some(work) = placed.work {
+                    states.set_work(placed.monitor.id.as_str(), work);
+                }
                 states.skip_address_checks(placed.monitor.id.as_str(), placed.skips_address_checks);
                 states.ignore_slowness(placed.monitor.id.as_str(), placed.ignores_slowness);
                 states.require_public_ipv4(placed.monitor.id.as_str(), placed.requires_public_ipv4);
@@ -294,6 +307,7 @@ impl Placement {
                 states.set_deploy(id.as_str(), running_since, now)
             }
             Update::OptionsEdited(id) => states.record_probe_edit(id.as_str()),
+            Update::AcceptSlowdown(id) => states.accept_slowdown(id.as_str(), now),
             Update::Remove(id) => {
                 states.remove(id.as_str());
                 admission.remove(&id);
@@ -355,7 +369,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spec_adds_the_network_requirement_to_the_released_message() {
+    fn spec_only_adds_fields_to_the_released_message() {
         let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
         let monitor = Monitor {
             id: "docs".parse().unwrap(),
@@ -371,6 +385,7 @@ mod tests {
         for (client, expected) in [("claude", true), ("vscode", false)] {
             let options = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
             sent["Spec"]["requires_public_ipv4"] = json!(expected);
+            sent["Spec"]["work"] = json!(Work::of(&monitor.spec, &options));
             assert_eq!(json!(Update::spec(monitor.clone(), &options)), sent);
             assert_eq!(is_required(&sent), expected);
         }

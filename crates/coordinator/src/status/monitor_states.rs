@@ -33,6 +33,7 @@ mod small_map;
 mod tool_latency;
 mod twin;
 mod widgets;
+pub(crate) mod work;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -195,7 +196,6 @@ impl MonitorStates {
         entry.set_calls(spec, !is_new && entry.probe_hash != probe_hash);
         if std::mem::replace(&mut entry.probe_hash, probe_hash) != probe_hash {
             handle_probe_edit(&mut entry.evaluator);
-            state.tool_baselines.remove(id);
         }
         entry.evaluator.set_strict(spec.policy.is_strict());
         entry.generation = monitor.generation;

@@ -7,13 +7,17 @@ use super::{Evaluator, Flap};
 use crate::Ms;
 use crate::finding::FindingList;
 use crate::labels::Cause;
-use crate::stages::evidence::{AddressHistory, Latency, Path};
+use crate::stages::evidence::{AddressHistory, Latency, LatencyDetails, Path, StoredLatency};
 use crate::stages::findings::Findings;
 
 /// What an evaluator has learned over hours or days. Its serialised form is stored.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Baselines {
-    agents: Vec<(String, Latency, Option<Path>)>,
+    /// The assigned agents, and then those that have left.
+    agents: Vec<(String, StoredLatency, Option<Path>)>,
+    /// In the order of `agents`. Releases up to 0.9.0 do not store them.
+    #[serde(default)]
+    latencies: Vec<LatencyDetails>,
     /// In the order of `agents`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     addresses: Vec<AddressHistory>,
@@ -31,17 +35,24 @@ impl Baselines {
     pub fn of(evaluator: &Evaluator, to_wall: impl Fn(Ms) -> Ms) -> Self {
         let results = &evaluator.results;
         let witnesses = evaluator.panel().witnesses().iter().enumerate();
-        let agents = witnesses.map(|(index, witness)| {
-            let latency = results.ballots[index].latency.clone();
-            (
-                witness.agent.clone(),
-                latency,
-                results.paths.get(index).copied(),
-            )
+        let assigned = witnesses.map(|(index, witness)| {
+            let path = results.paths.get(index).copied();
+            (&witness.agent, &results.ballots[index].latency, path)
         });
+        let absent = results
+            .absent
+            .iter()
+            .map(|(agent, latency)| (agent, latency, None));
+        let stored = assigned.chain(absent).map(|(agent, latency, path)| {
+            let (stored, details) = latency.to_stored(&to_wall);
+            ((agent.clone(), stored, path), details)
+        });
+        let (agents, latencies) = stored.unzip();
+
         let flaps = evaluator.flaps();
         Self {
-            agents: agents.collect(),
+            agents,
+            latencies,
             has_ipv4_worked: results.dns.as_ref().is_some_and(|it| it.has_ipv4_worked),
             addresses: results.addresses.clone(),
             findings: finding_list(evaluator)
@@ -63,9 +74,13 @@ impl Baselines {
     pub fn restore(self, evaluator: &mut Evaluator, from_wall: impl Fn(Ms) -> Ms, now: Ms) {
         let results = &mut evaluator.results;
         let mut histories = self.addresses.into_iter();
-        for (agent, latency, path) in self.agents {
+        let mut details = self.latencies.into_iter();
+        results.absent.clear();
+        for (agent, stored, path) in self.agents {
+            let latency = Latency::from_stored(stored, details.next(), &from_wall, now);
             let history = histories.next().unwrap_or_default();
             let Some(index) = evaluator.witnesses.panel.find(&agent) else {
+                results.absent.restore(agent, latency);
                 continue;
             };
             results.ballots[index].latency = latency;

@@ -109,8 +109,7 @@ impl Evaluator {
             (old.region == new.region && old.provider == new.provider).then_some(index)
         };
         let old_indices: Vec<_> = panel.witnesses().iter().map(old_index).collect();
-        self.results
-            .reindex(&old_indices, 1 + self.policy.calls.len());
+        self.reindex_results(&panel, &old_indices);
         // During a fault, new agents probe as soon as they have received the monitor.
         let is_needed = self.current.is_explained() && !self.is_replaying;
         self.confirmations
@@ -127,8 +126,29 @@ impl Evaluator {
         self.timer.next_evaluation = self.timer.next_evaluation.min(now);
     }
 
+    /// Adapts the results to a new panel. An agent that returns gets its usual latency back.
+    fn reindex_results(&mut self, panel: &Panel, old_indices: &[Option<usize>]) {
+        let results = &mut self.results;
+        let before = self.witnesses.panel.witnesses().iter().enumerate();
+        let leaving = before.filter(|(_, witness)| panel.find(&witness.agent).is_none());
+        let leaving = Vec::from_iter(leaving.map(|(index, witness)| {
+            (
+                Arc::clone(witness),
+                std::mem::take(&mut results.ballots[index].latency),
+            )
+        }));
+
+        results.reindex(old_indices, 1 + self.policy.calls.len());
+        for (index, witness) in panel.witnesses().iter().enumerate() {
+            if let Some(latency) = results.absent.take(witness) {
+                results.ballots[index].latency = latency;
+            }
+        }
+        results.absent.add(leaving);
+    }
+
     /// Replaces the policy and discards all votes, which describe the old monitor. The verdict
-    /// stays until new results arrive.
+    /// stays until new results arrive. The usual latency stays unless other tools are called.
     pub fn handle_policy(&mut self, policy: Policy, now: Ms) {
         let levels = 1 + policy.calls.len();
         self.mesh_report
@@ -148,8 +168,10 @@ impl Evaluator {
             self.memory.flaps = Flaps::default();
         }
         self.results.reset(levels, self.current.cause());
-        if !self.has_findings() && !self.current.is_about_paths() {
-            self.discard_findings();
+        let tools =
+            |policy: &Policy| Vec::from_iter(policy.calls.iter().map(|call| call.tool.clone()));
+        if tools(&old) != tools(&self.policy) {
+            self.relearn_latency();
         }
         self.witnesses.restart_wait();
         self.witnesses.expect_backlog(now + self.policy.ttl());
@@ -262,6 +284,9 @@ pub fn handle_probe_edit(evaluator: &mut Evaluator) {
     evaluator.memory.unserved = Unserved::default();
     evaluator.memory.episode.handle_edit();
     evaluator.note_edit_in_findings();
+    if !evaluator.has_findings() {
+        evaluator.results.by_address = Default::default();
+    }
     // The edit may name another host.
     if let Some(dns) = &mut evaluator.results.dns {
         **dns = Default::default();

@@ -5,7 +5,6 @@ use crate::finding::{Finding, FindingList, Symptom};
 use crate::rollout::Rollout;
 use crate::stages::findings::Findings;
 use crate::stages::findings::describe::with_present_figures;
-use crate::stages::rules::degraded::slow_durations;
 use crate::{Mesh, Ms};
 
 impl Evaluator {
@@ -77,20 +76,6 @@ pub fn usual_round_trips(evaluator: &Evaluator) -> impl Iterator<Item = (String,
         .zip(&evaluator.results.paths)
         .map(|(witness, path)| (witness.agent.clone(), path.round_trip.normal()))
         .filter(|(_, ms)| *ms > 0)
-}
-
-/// Returns the region of each slow agent, with the latest and the usual duration
-/// of its probe in milliseconds.
-#[must_use]
-pub fn slow_probes(evaluator: &Evaluator, mesh: &Mesh, now: Ms) -> Vec<(String, Ms, f32)> {
-    let view = view!(evaluator, mesh, now);
-    let witnesses = view.panel.witnesses().iter().enumerate();
-    let slow = witnesses.filter_map(|(index, witness)| {
-        let (took, usual) =
-            slow_durations(&view, index).filter(|_| mesh.fault(&witness.agent).is_none())?;
-        Some((witness.region.clone(), took, usual))
-    });
-    slow.collect()
 }
 
 /// Returns the regions that get different versions of the server, whatever the verdict is.

@@ -4,7 +4,6 @@
 
 mod recording;
 
-use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
 use super::Evaluator;
@@ -16,7 +15,7 @@ use crate::{Mesh, Ms, Seen};
 const SLOW_FACTOR: Ms = 2;
 
 /// An agent's index, its result, the mesh and the time.
-type Arrival<'a> = (usize, &'a Seen, &'a Mesh, Ms);
+pub(super) type Arrival<'a> = (usize, &'a Seen, &'a Mesh, Ms);
 
 /// What is known about a result in addition to its [`Seen`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -25,6 +24,8 @@ pub(super) struct Details {
     pub(super) http_status: u16,
     pub(super) host: HostFacts,
     pub(super) are_calls_paused: bool,
+    pub(super) timing: Option<Timing>,
+    pub(super) is_extra: bool,
 }
 
 impl Evaluator {
@@ -82,7 +83,7 @@ impl Evaluator {
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
         self.record_samples(arrival, observations.as_ref(), http_status);
         if is_overtaken {
-            return observations.map_or((), |it| self.handle_overtaken(arrival, it, host));
+            return observations.map_or((), |it| self.handle_overtaken(arrival, it, &details));
         }
 
         self.record_latest(arrival, http_status, &host);
@@ -96,7 +97,7 @@ impl Evaluator {
             .episode
             .track(&view!(self, mesh, now), index, seen, &observations);
         if is_success(&observations) {
-            self.handle_success(arrival, &observations);
+            self.handle_success(arrival, &observations, &details);
             if self.can_skip_evaluation(index, seen, now) {
                 return;
             }
@@ -176,7 +177,12 @@ impl Evaluator {
 
     /// Handles a result that arrives after that of a later probe by the same agent. It still counts
     /// on the levels that the later probe did not reach.
-    fn handle_overtaken(&mut self, arrival: Arrival, observations: Observations, host: HostFacts) {
+    fn handle_overtaken(
+        &mut self,
+        arrival: Arrival,
+        observations: Observations,
+        details: &Details,
+    ) {
         let (index, seen, mesh, now) = arrival;
         self.confirmations
             .backoff
@@ -186,9 +192,9 @@ impl Evaluator {
             let ballots = &self.results.ballots;
             let (began, is_failing) = (ballots.began(index), ballots[index].is_failing);
             if is_success(&observations) {
-                self.handle_success(arrival, &observations);
+                self.handle_success(arrival, &observations, details);
             } else {
-                self.handle_error(arrival, observations, host);
+                self.handle_error(arrival, observations, details.host);
                 self.results.ballots[index].unsettled_or_default().began = began;
             }
             self.results.ballots[index].is_failing = is_failing;
@@ -235,28 +241,17 @@ impl Evaluator {
         }
     }
 
-    fn handle_success(&mut self, (index, seen, mesh, now): Arrival, observations: &Observations) {
+    fn handle_success(&mut self, arrival: Arrival, observations: &Observations, details: &Details) {
+        let (index, seen, mesh, now) = arrival;
+        self.record_latency(arrival, details);
+
         let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
-        let last_ok = ballots.votes(index)[0].last_ok();
-        if self.current.verdict == Verdict::Outage && last_ok.is_some_and(|at| at + ttl < now) {
-            ballots[index].latency.expire_slowness();
-        }
         ballots.record(index, observations, (seen.began, now), ttl, true);
         let ballot = &mut ballots[index];
         ballot.is_failing = false;
         // A confirmation without tool calls does not show how long a full probe takes.
         if seen.confirms != Some(false) || self.policy.calls.is_empty() {
             ballot.set_took(seen.took);
-        }
-        if seen.confirms.is_none() {
-            let detour = self.results.paths.get(index).map_or(0, |it| it.detour_ms);
-            let took = seen.took.saturating_sub(detour.into());
-            ballot.latency.record_trend(took, self.policy.interval);
-            ballot.latency.record(took, self.policy.interval);
-            let agent = &self.witnesses.panel.witnesses()[index].agent;
-            if ballot.latency.is_slow() && mesh.may_have_delayed(agent, seen.took) {
-                ballot.latency.expire_slowness();
-            }
         }
         let view = view!(self, mesh, now);
         self.memory.unserved.track(

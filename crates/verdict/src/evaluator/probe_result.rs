@@ -27,8 +27,10 @@ pub struct ProbeResult<'a> {
     pub host: HostFacts,
     /// The addresses that the agent tried.
     pub addresses: AddressReport,
-    /// `None` for a gate's extra probe, which would skew the baselines. That of a confirmation is ignored.
+    /// Where the probe spent its time, if that is known.
     pub timing: Option<Timing>,
+    /// Whether the probe exists only because of a gate. It then changes no baseline.
+    pub is_extra: bool,
     /// Whether the probe made no call, and its outcome repeats the rate limit that paused the calls.
     pub are_calls_paused: bool,
     /// The request quota, if a response stated one.
@@ -46,6 +48,7 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         mut host,
         addresses,
         timing,
+        is_extra,
         are_calls_paused,
         quota,
         is_replayed,
@@ -66,6 +69,7 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
     handle_addresses(evaluator, agent, seen, addresses, mesh, now);
     if let Some(timing) = timing
         && seen.confirms.is_none()
+        && !is_extra
     {
         handle_timing(evaluator, agent, seen, timing, mesh);
     }
@@ -73,6 +77,8 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         http_status: http_status.unwrap_or(0),
         host,
         are_calls_paused,
+        timing,
+        is_extra,
     };
     evaluator.handle_probe(agent, seen, details, mesh, now);
 }

@@ -2,12 +2,19 @@
 
 use super::Evaluator;
 use crate::stages::rules::share::has_stopped_failing;
+use crate::stages::rules::slow::has_eased;
 
-/// Returns whether the scattered failures or the poor paths behind the verdict have stopped.
+/// Returns whether the scattered failures, the slow probes or the poor paths behind the verdict have stopped.
 #[must_use]
 pub fn is_recovering(evaluator: &Evaluator) -> bool {
     let current = &evaluator.current;
-    if current.is_about_paths() {
+    if current.is_about_slow_target() {
+        return has_eased(
+            &evaluator.results.ballots,
+            &evaluator.witnesses,
+            &evaluator.policy,
+        );
+    } else if current.is_about_paths() {
         let mut findings = super::findings::finding_list(evaluator)
             .into_iter()
             .flat_map(|list| &list.open)

@@ -354,6 +354,7 @@ impl World {
                     timing: Some((self.timing)(index, seen.began)),
                     are_calls_paused: false,
                     quota: self.gateway.as_ref().and_then(|it| it.stated(seen.seq)),
+                    is_extra: false,
                     is_replayed: false,
                 };
                 handle_result(&mut self.evaluator, &mut self.mesh, result, self.now);

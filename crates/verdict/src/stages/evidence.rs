@@ -19,6 +19,7 @@ macro_rules! stored_as_tuple {
     };
 }
 
+mod absent;
 mod addresses;
 mod ballot;
 mod classify;
@@ -37,13 +38,16 @@ use crate::excuse::{Examination, Excuse, HostFacts};
 use crate::labels::Cause;
 use crate::witness::Set;
 use crate::{Ms, Policy, Seen};
+use absent::AbsentAgents;
 pub(crate) use addresses::{AddressResults, Addresses, report_period};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
 pub(crate) use classify::classify;
 pub use classify::fails_noticed_check;
 pub(crate) use dns::DnsAnswers;
 pub(crate) use edge::Edges;
-pub(crate) use latency::Latency;
+pub(crate) use latency::{
+    Decisive, Ending, Latency, LatencyDetails, Measurement, Parts, StoredLatency,
+};
 pub use path::Timing;
 pub(crate) use path::{AddressHistory, Gauge, MIN_DURATION, MIN_LOSS_WINDOW, Measure, Path, Trend};
 pub use rollout::MAX_ROLLOUT_DURATION;
@@ -66,6 +70,7 @@ const MAX_EARLY_SELF_TESTS: usize = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Results {
     pub(crate) ballots: Ballots,
+    pub(crate) absent: AbsentAgents,
     pub(crate) samples: Samples,
     pub(crate) edges: Edges,
     pub(crate) server_versions: ServerVersions,
@@ -227,6 +232,13 @@ impl Results {
         }
     }
 
+    /// Discards the absent agents' usual latency if another has become usual.
+    pub(crate) fn handle_slowdown_ending(&mut self, ending: Ending) {
+        if matches!(ending, Ending::Accepted { .. }) {
+            self.absent.clear();
+        }
+    }
+
     /// Adapts to a new panel. `before` holds each agent's previous index.
     pub(crate) fn reindex(&mut self, before: &[Option<usize>], levels: usize) {
         self.ballots.reindex(before, levels);
@@ -251,10 +263,8 @@ impl Results {
     /// `cause` stays until results outweigh it.
     pub(crate) fn reset(&mut self, levels: usize, cause: Option<Cause>) {
         let mut ballots = Ballots::new(self.ballots.len(), levels);
-        if cause == Some(Cause::Latency) {
-            for (new, old) in ballots.iter_mut().zip(self.ballots.iter_mut()) {
-                new.latency = std::mem::take(&mut old.latency);
-            }
+        for (new, old) in ballots.iter_mut().zip(self.ballots.iter_mut()) {
+            new.latency = std::mem::take(&mut old.latency);
         }
         if cause != Some(Cause::MixedRollout) {
             self.server_versions = ServerVersions::default();

@@ -305,7 +305,7 @@ fn live(view: &View, symptom: Symptom) -> Set {
 }
 
 /// Returns the agents that report, or may be about to after a restart or an edit. One that a firewall blocks measures nothing.
-fn present(view: &View) -> Set {
+pub(crate) fn present(view: &View) -> Set {
     view.set_of(|index| {
         let due = view
             .ballots
@@ -326,6 +326,7 @@ fn normal(view: &View, measure: Measure) -> Set {
         view.paths.get(index).is_some_and(|path| match measure {
             Measure::Loss => path.marks.count_ones() <= 1,
             Measure::OverLimit => path.trend(measure) == Trend::Normal,
+            Measure::ServerTime if view.ballots[index].latency.has_joined_slowdown() => false,
             _ if path.round_trip.latest == 0 => !view.ballots[index].latency.is_slow(),
             Measure::RoundTrip | Measure::SharedRoundTrip | Measure::ServerTime => {
                 path.trend(measure) == Trend::Normal

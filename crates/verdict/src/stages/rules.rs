@@ -25,6 +25,7 @@ mod rate_limit;
 pub(crate) mod recovery;
 pub(crate) mod share;
 pub(crate) mod singled_out;
+pub(crate) mod slow;
 pub(crate) mod streaks;
 mod unknown;
 pub(crate) mod weak;
@@ -32,6 +33,7 @@ pub(crate) mod weak;
 use model::internal::login;
 use model::verdict::Verdict;
 
+use super::evidence::Ending;
 use super::view::{Tally, View, common_error};
 use crate::current::CurrentVerdict;
 use crate::labels::{Cause, RuleId, Scope};
@@ -67,7 +69,7 @@ const RULES: &[Entry] = &[
     Try(flap::as_fault),
     Final(partial::awaits_span, |_, _, _| None),
     Try(degraded::harmful_checks),
-    Try(degraded::slow),
+    Try(slow::find),
     Try(degraded::noticeable_checks),
     Try(degraded::mixed_rollout),
     Try(degraded::unnoticed_checks),
@@ -103,6 +105,8 @@ pub(crate) struct Memory {
     pub(crate) streaks: streaks::Streaks,
     pub(crate) disproof: disproof::Disproof,
     pub(crate) alternative_rule: Option<Box<alternative::AlternativeRule>>,
+    /// How an agent's slowdown last ended, since the verdict last changed.
+    pub(crate) slowdown_ending: Option<Ending>,
     /// When a quorum was last rate-limited.
     limited_at: Ms,
     /// Since when the mesh has counted the target as failing.
@@ -131,6 +135,7 @@ impl Memory {
             self.outage.global_since = change.at;
         }
         self.repair = self.repair.after(change);
+        self.slowdown_ending = None;
         self.episode.handle_transition(change);
         self.streaks.handle_transition(change);
         self.disproof.handle_transition(change);
@@ -180,6 +185,10 @@ impl Proposal {
 
     pub(crate) const fn is_about_paths(&self) -> bool {
         matches!(self.rule, RuleId::SlowPath | RuleId::HarmfulPath)
+    }
+
+    pub(crate) fn is_about_slow_target(&self) -> bool {
+        self.reason == Some(Cause::Latency) && !self.is_about_paths()
     }
 
     fn with_reason(mut self, reason: Cause) -> Self {

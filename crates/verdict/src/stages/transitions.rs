@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use model::verdict::Verdict;
 
-use super::rules::{Memory, Proposal, address};
+use super::rules::{Memory, Proposal, address, slow};
 use super::view::{Tally, View};
 use crate::current::{CurrentVerdict, is_partial};
 use crate::labels::{Cause, RuleId, Scope};
@@ -64,7 +64,7 @@ impl Transitions {
             && proposal.scope.as_ref().map(Scope::label) == view.current.scope
             && (proposal.rule == RuleId::Unnoticed)
                 == (view.current.evidence.is_by(RuleId::Unnoticed))
-            && has_same_meaning(view, proposal, tally)
+            && has_same_meaning(view, proposal, tally, memory)
             && !has_new_place(view, proposal, tally, memory)
             && !address::has_spread(view)
             && !has_reached_further(view, proposal, tally)
@@ -102,7 +102,8 @@ impl Transitions {
         memory.episode.extend_span(&mut change.evidence);
 
         let first_failure = (memory.streaks.first_error(view, &change))
-            .or_else(|| share.and_then(|_| first_scattered_failure(view, proposal)));
+            .or_else(|| share.and_then(|_| first_scattered_failure(view, proposal)))
+            .or_else(|| slow::first_slow_probe(view, proposal, tally));
         let recovery = memory.streaks.recovery(view, &change);
         let explanations = Explanations {
             ages: EpisodeAges::new(first_failure, recovery, now),
@@ -257,7 +258,7 @@ pub(crate) fn refresh(current: &mut CurrentVerdict, proposal: &Proposal) {
 /// Returns `false` if the verdict's meaning changes: why it is `unknown`, degraded or a refusal, whether the
 /// target is healthy during maintenance or between flaps, whether some agents fail or are only
 /// refused, and in that case whether any other still succeeds.
-fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
+fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally, memory: &Memory) -> bool {
     let (new, old) = (proposal.reason, view.current.cause());
     let refuses = new.is_some_and(Cause::is_refusal);
     if proposal.is_about_paths() || view.current.is_about_paths() {
@@ -265,7 +266,8 @@ fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally) -> bool {
     } else if new == Some(Cause::MixedRollout) {
         let known = Explanations::read(&view.current.evidence).measurement;
         return new == old
-            && measurement(view, proposal, tally).is_none_or(|behind| Some(behind) == known);
+            && measurement(view, proposal, tally, memory)
+                .is_none_or(|behind| Some(behind) == known);
     } else if proposal.verdict == Verdict::RateLimited {
         return view.current.evidence.is_by(proposal.rule);
     } else if proposal.verdict == Verdict::AuthWalled {

@@ -88,8 +88,13 @@ fn explain_verdict(current: &CurrentVerdict, error: &str) -> String {
         .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
     match current.verdict {
         Verdict::Up if current.cause() == Some(Cause::NewBaseline) => {
-            "No recovery was seen. The present timing has become the usual one, or is no longer measured"
-                .to_owned()
+            let figures = Explanations::read(evidence).measurement;
+            let figures = figures
+                .map(|sentence| format!(". {sentence}"))
+                .unwrap_or_default();
+            format!(
+                "No recovery was seen. The present timing has become the usual one, or is no longer measured{figures}"
+            )
         }
         Verdict::Degraded if current.is_about_paths() => {
             Explanations::read(evidence).measurement.unwrap_or_default()

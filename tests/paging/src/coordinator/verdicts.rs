@@ -339,6 +339,7 @@ fn result<'a>(agent: &'a str, upload: &'a Upload, is_replayed: bool) -> ProbeRes
         // A monitor has one call, so no earlier call can be mistaken for a success.
         are_calls_paused: false,
         quota: None,
+        is_extra: false,
         is_replayed,
     }
 }

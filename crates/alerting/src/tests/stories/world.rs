@@ -214,6 +214,7 @@ impl World {
                         timing: Some(network.timing()),
                         are_calls_paused: false,
                         quota: None,
+                        is_extra: false,
                         is_replayed: false,
                     };
                     self.mesh.handle_heard(agent, now);

@@ -8,6 +8,7 @@ use verdict::internal::Baselines;
 
 use super::shards::ShardStates;
 use super::tool_latency::ToolBaselines;
+use super::work::Work;
 use super::{MonitorEntry, MonitorStates};
 
 /// One monitor in the stored checkpoint of its shard.
@@ -15,6 +16,9 @@ use super::{MonitorEntry, MonitorStates};
 pub(crate) struct MonitorCheckpoint {
     name: String,
     generation: u64,
+    /// Releases up to 0.9.0 do not store it.
+    #[serde(default)]
+    work: Option<Work>,
     /// The interval after throttling, which only the leader can compute.
     interval_ms: u64,
     baselines: Baselines,
@@ -29,6 +33,7 @@ impl ShardStates<'_> {
         let copy = |entry: &MonitorEntry| MonitorCheckpoint {
             name: entry.name.to_string(),
             generation: entry.generation,
+            work: entry.work,
             interval_ms: entry.evaluator.policy().interval,
             baselines: Baselines::of(&entry.evaluator, |at| self.states.clock.wall(at)),
             tools: None,
@@ -62,11 +67,14 @@ impl MonitorStates {
         }
     }
 
-    /// Restores a monitor's baselines during its replay, unless the monitor was edited.
+    /// Restores a monitor's baselines during its replay, unless an edit has given its probes other work.
     pub(crate) fn restore_baselines(&self, saved: MonitorCheckpoint, now: Instant) {
         let mut state = self.lock();
         let entry = state.monitors.get_mut(&saved.name);
-        if let Some(entry) = entry.filter(|it| it.generation == saved.generation) {
+        let has_same_work = |entry: &&mut MonitorEntry| {
+            entry.generation == saved.generation || saved.work.is_some() && entry.work == saved.work
+        };
+        if let Some(entry) = entry.filter(has_same_work) {
             let (from_wall, now) = (|at| self.clock.monotonic(at), self.clock.ms(now));
             saved
                 .baselines

@@ -11,6 +11,7 @@ use model::{Monitor, MonitorId};
 use verdict::{Evaluator, Ms};
 
 use super::interner::Interner;
+use super::work::Work;
 use super::{Region, SmallMap, backlog, contract};
 use crate::fleet::regions::RegionFilter;
 use crate::status::summaries::Summary;
@@ -26,6 +27,8 @@ pub(super) struct MonitorEntry {
     pub(super) generation: u64,
     /// A hash of the settings that decide whether a probe succeeds.
     pub(super) probe_hash: u64,
+    /// Identifies the work that a probe does, once the leader has sent it.
+    pub(super) work: Option<Work>,
     pub(super) is_paused: bool,
     pub(super) skips_address_checks: bool,
     /// Whether stored evidence is being replayed, during which the evaluator has no deadline.
@@ -67,6 +70,7 @@ impl MonitorEntry {
             shard: monitor.id.shard(),
             generation: monitor.generation,
             probe_hash: 0,
+            work: None,
             is_paused: false,
             skips_address_checks: false,
             is_replaying: false,

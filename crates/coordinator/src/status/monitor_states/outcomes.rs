@@ -77,7 +77,8 @@ impl MonitorStates {
             http_status: http_status(record),
             host: host_facts(record, began),
             addresses: address_report::of(record, &seen),
-            timing: (!gate_slots::is_extra(record.slot)).then(|| timing(record)),
+            timing: Some(timing(record)),
+            is_extra: gate_slots::is_extra(record.slot),
             are_calls_paused: record.are_calls_paused,
             quota: record.quota.map(stated_quota),
             is_replayed: context.is_replayed,
@@ -302,6 +303,8 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
             out_of_order: it.out_of_order,
             network_us: it.network_us,
             address: address_report::ip(&it.address),
+            dns_us: it.dns_us,
+            tls_us: it.tls_us,
             handshake_us: it
                 .connect_us
                 .map(|us| us.saturating_add(it.tls_us.unwrap_or(0))),

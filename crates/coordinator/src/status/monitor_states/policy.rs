@@ -102,9 +102,6 @@ impl MonitorStates {
         monitor: &str,
         now: Instant,
     ) -> Option<BTreeMap<String, SlowRegion>> {
-        /// An agent counts as slow for three more probes, which may already be normal.
-        const MIN_FACTOR: f64 = 1.25;
-
         let state = self.lock();
         let entry = state.monitors.get(monitor)?;
         let mut probes = slow_probes(&entry.evaluator, &state.mesh, self.clock.ms(now));
@@ -120,11 +117,7 @@ impl MonitorStates {
                 },
             )
         });
-        Some(
-            regions
-                .filter(|(_, slow)| slow.current_ms > slow.usual_ms * MIN_FACTOR)
-                .collect(),
-        )
+        Some(regions.collect())
     }
 
     /// Returns the agents that are assigned to a monitor, or `None` if it does not exist.

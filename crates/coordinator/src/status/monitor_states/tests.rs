@@ -10,10 +10,12 @@ use verdict::Witness;
 
 use super::*;
 
+mod phases;
 mod scan;
 mod shared;
 mod signals;
 mod slow;
+mod slowdowns;
 
 struct Fixture {
     states: MonitorStates,

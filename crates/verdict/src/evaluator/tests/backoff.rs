@@ -284,6 +284,7 @@ fn paused_calls_do_not_show_that_an_earlier_call_works() {
             timing: None,
             are_calls_paused,
             quota: None,
+            is_extra: false,
             is_replayed: false,
         };
         handle_result(&mut world.evaluator, &mut world.mesh, result, 100);

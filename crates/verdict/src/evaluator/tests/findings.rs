@@ -16,7 +16,7 @@ fn timing(round_trip_ms: u32, retransmits: u32) -> Timing {
         out_of_order: Some(0),
         handshake_us: Some(round_trip_ms * 2000),
         network_us: Some(round_trip_ms * 4000),
-        address: None,
+        ..Timing::default()
     }
 }
 

@@ -86,19 +86,6 @@ fn agent_that_always_disagrees_is_reported_as_minority() {
     assert_eq!(mesh.told("liar"), None);
 }
 
-/// The baseline adapts to a heavy-tailed latency distribution.
-#[test]
-fn heavy_tail_is_not_slow() {
-    let mut latency = Ballot::default().latency;
-    for n in 0..400_u64 {
-        latency.record(
-            [300, 420, 350, 1900, 380, 310, 2600, 460][usize::try_from(n % 8).unwrap()],
-            INTERVAL,
-        );
-        assert!(n < 40 || !latency.is_slow(), "{n}");
-    }
-}
-
 /// A 14-second deployment pages with the default span but not with a longer one.
 #[test]
 fn span_is_configurable() {

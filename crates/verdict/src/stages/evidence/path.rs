@@ -2,6 +2,7 @@
 
 mod addresses;
 mod extent;
+mod gauge;
 
 use std::net::IpAddr;
 
@@ -9,16 +10,11 @@ use model::{CheckId, Class, Outcome};
 
 use crate::Ms;
 pub(crate) use addresses::AddressHistory;
+pub(crate) use gauge::Gauge;
+use gauge::{Debounce, Margin};
 
-/// A change must last for this long, and for [`MIN_RUN`] probes. So must its end.
+/// A change must last for this long, and for three probes. So must its end.
 pub(crate) const MIN_DURATION: Ms = 300_000;
-const MIN_RUN: u8 = 3;
-/// The first baseline is the lowest of this many samples, because noise only adds time.
-const WARMUP: u8 = 5;
-/// The time constant with which the baseline then follows the samples.
-const ADAPTATION: Ms = 6 * 3_600_000;
-/// A rise must exceed this share of the baseline, and this many milliseconds.
-type Margin = (f32, f32);
 /// For a round trip, if a neighbouring agent agrees.
 const SHARED_MARGIN: Margin = (0.25, 50.0);
 const LONE_MARGIN: Margin = (0.5, 150.0);
@@ -49,6 +45,10 @@ pub struct Timing {
     pub retransmits: Option<u32>,
     /// The number of packets that reached the agent after a gap.
     pub out_of_order: Option<u32>,
+    /// The duration of the DNS lookup.
+    pub dns_us: Option<u32>,
+    /// The duration of the TLS handshake.
+    pub tls_us: Option<u32>,
     /// The duration of the TCP and TLS handshakes.
     pub handshake_us: Option<u32>,
     /// The wait for responses that round trips explain.
@@ -81,114 +81,6 @@ pub(crate) enum Measure {
     OverLimit,
 }
 
-/// A state that changes after enough samples in a row contradict it.
-#[derive(Debug, Clone, Copy, Default)]
-struct Debounce {
-    is_on: bool,
-    run: u8,
-}
-
-impl Debounce {
-    fn record(&mut self, is_high: bool, interval: Ms) {
-        self.run = if is_high == self.is_on {
-            0
-        } else {
-            self.run + 1
-        };
-        if self.run >= Self::needed(interval) {
-            (self.is_on, self.run) = (is_high, 0);
-        }
-    }
-
-    fn needed(interval: Ms) -> u8 {
-        u8::try_from(MIN_DURATION.div_ceil(interval.max(1)) + 1)
-            .unwrap_or(u8::MAX)
-            .max(MIN_RUN)
-    }
-
-    /// Returns how many samples before the latest are known to have been high.
-    fn age(self, interval: Ms) -> u32 {
-        let run = if self.is_on {
-            Self::needed(interval)
-        } else {
-            self.run
-        };
-        run.saturating_sub(1).into()
-    }
-
-    const fn trend(self) -> Trend {
-        match (self.is_on, self.run) {
-            (true, 0) => Trend::Established,
-            (true, _) => Trend::Fading,
-            (false, 0) => Trend::Normal,
-            (false, 1) => Trend::Unclear,
-            (false, _) => Trend::Rising,
-        }
-    }
-}
-
-/// A duration and its baseline, in milliseconds.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Gauge {
-    baseline: f32,
-    pub(crate) latest: u16,
-    /// The baseline before the latest rise, or 0 if there was none.
-    pub(crate) usual: u16,
-    samples: u8,
-    state: Debounce,
-}
-
-impl Gauge {
-    fn record(&mut self, us: u32, margin: Margin, interval: Ms) {
-        let is_first = self.latest == 0 && us > 0 && self.samples == 0;
-        self.latest = u16::try_from(us.div_ceil(1000)).unwrap_or(u16::MAX);
-        let ms = f32::from(self.latest);
-        if self.samples == 0 {
-            self.baseline = ms;
-        }
-        // A monitor's first probe often runs while its server or route is still being set up.
-        if is_first {
-            return;
-        }
-        let is_high = self.exceeds(self.baseline, margin, self.state.is_on);
-        if is_high && self.state.trend() == Trend::Normal {
-            self.usual = self.baseline.round().max(1.0) as u16;
-        }
-        // The first sample of an address says nothing against a rise at the others.
-        if self.samples > 0 || self.state.is_on {
-            self.state.record(is_high, interval);
-        }
-        if self.samples < WARMUP {
-            (self.baseline, self.samples) = (self.baseline.min(ms), self.samples + 1);
-        } else {
-            self.baseline += (ms - self.baseline) * (interval as f32 / ADAPTATION as f32).min(0.1);
-        }
-    }
-
-    /// Returns the usual duration, which a rise that continues has not affected.
-    pub(crate) fn normal(&self) -> u16 {
-        if self.state.trend() == Trend::Normal {
-            self.baseline.round() as u16
-        } else {
-            self.usual
-        }
-    }
-
-    fn exceeds(&self, baseline: f32, (share, floor): Margin, by_half: bool) -> bool {
-        let margin = (baseline * share).max(floor);
-        f32::from(self.latest) - baseline >= if by_half { margin / 2.0 } else { margin }
-    }
-
-    fn trend(&self, margin: Margin) -> Trend {
-        let is_unclear = self.samples == 0 || self.exceeds(self.baseline, margin, true);
-        self.state.trend().max(if is_unclear {
-            Trend::Unclear
-        } else {
-            Trend::Normal
-        })
-    }
-}
-
 /// One agent's path to one target.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Path {
@@ -213,14 +105,6 @@ pub(crate) struct Path {
     pub(crate) detour_ms: u16,
 }
 
-stored_as_tuple!(Debounce { is_on, run });
-stored_as_tuple!(Gauge {
-    baseline,
-    latest,
-    usual,
-    samples,
-    state
-});
 stored_as_tuple!(Path {
     round_trip,
     server,

@@ -6,7 +6,8 @@ use model::verdict::Fault;
 use model::{Reason, RegionState};
 
 use crate::finding::Symptom;
-use crate::stages::evidence::{Checks, Observation};
+use crate::labels::Cause;
+use crate::stages::evidence::{Checks, MIN_DURATION, Observation};
 use crate::stages::findings::agents_of;
 use crate::stages::view::View;
 use crate::witness::{Set, is_same_name};
@@ -108,6 +109,7 @@ fn region_state(view: &View, members: Set) -> (RegionState, Option<&'static str>
     let ttl = view.policy.ttl();
     let (mut oks, mut degraded, mut fails, mut refused) = (0, 0, 0, 0);
     let mut is_twice = true;
+    let mut is_slow = false;
     let mut reason: Option<Reason> = None;
     for (index, _) in view.panel.members(members & !view.faulty()) {
         if view.ballots[index].is_abstaining {
@@ -119,6 +121,9 @@ fn region_state(view: &View, members: Set) -> (RegionState, Option<&'static str>
         let Some(vote) = votes.max_by_key(|vote| severity(vote.observation)) else {
             continue;
         };
+        // Programs route by this state, so it waits as long as a finding does.
+        let slow_since = view.ballots[index].latency.slow_since();
+        is_slow |= slow_since.is_some_and(|since| since + MIN_DURATION <= view.now);
         match vote.observation {
             Observation::Nothing => {}
             Observation::Ok(Checks::Passed) => oks += 1,
@@ -154,6 +159,8 @@ fn region_state(view: &View, members: Set) -> (RegionState, Option<&'static str>
             why.or(symptom)
         };
         (RegionState::Degraded, reason)
+    } else if is_slow {
+        (RegionState::Degraded, why.or(Some(Cause::Latency.label())))
     } else if fails + refused + degraded > 0 {
         (RegionState::Degraded, why)
     } else {

@@ -31,6 +31,11 @@ impl Episode {
         self.is_edited = self.hidden.take().is_some_and(|it| !it.is_refusal) || self.has_fault;
     }
 
+    /// Records that an edit has ended a slowdown, by making the probe do other work.
+    pub(crate) const fn handle_other_work(&mut self) {
+        self.is_edited = true;
+    }
+
     /// Applies the stored transitions, which are newest first.
     pub(crate) fn restore(&mut self, past: &[Transition]) {
         self.has_fault = past.iter().rfold(false, has_fault_after);

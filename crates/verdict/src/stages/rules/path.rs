@@ -4,8 +4,8 @@
 
 use model::verdict::Verdict;
 
-use super::degraded::is_widespread;
 use super::recovery::up;
+use super::slow::is_widespread;
 use super::{Memory, Proposal};
 use crate::finding::Symptom;
 use crate::labels::{RuleId, Scope};
@@ -24,7 +24,7 @@ pub(super) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Propos
 pub(crate) fn summarise(view: &View, tally: &Tally) -> Option<Proposal> {
     let first = view.findings.first()?;
     // Rule 5 would have told users that the target is degraded.
-    let slows_most = first.scope.is_some() && is_widespread(view, tally, tally.slow);
+    let slows_most = first.scope.is_some() && is_widespread(view, tally.eligible, tally.slow);
     let is_harmful = view.current.evidence.is_by(RuleId::HarmfulPath)
         || slows_most
         || view.findings.iter().any(|it| it.is_harmful);

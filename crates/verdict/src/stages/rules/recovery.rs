@@ -68,7 +68,9 @@ pub(super) fn up(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal
         return None;
     }
     let mut proposal = Proposal::new(Verdict::Up, RuleId::Up);
-    proposal.reason = super::path::has_new_baseline(view).then_some(Cause::NewBaseline);
+    let has_new_baseline =
+        super::path::has_new_baseline(view) || super::slow::has_new_baseline(view, memory);
+    proposal.reason = has_new_baseline.then_some(Cause::NewBaseline);
     (!lacks_history(view, memory)).then_some(proposal)
 }
 

@@ -10,7 +10,7 @@ use crate::rollout::Rollout;
 use crate::stages::rules::alternative::with_alternative_votes;
 use crate::stages::rules::outage::span;
 use crate::stages::rules::share::{failing_share, has_stopped_failing};
-use crate::stages::rules::{Memory, Proposal, degraded, path};
+use crate::stages::rules::{Memory, Proposal, path, slow};
 use crate::stages::view::{Tally, View, tally};
 use crate::stages::witnesses::singled_out::first_error;
 use crate::transition::explanation_list::Explanations;
@@ -87,6 +87,12 @@ pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Evidence {
             stored.ok = present.ok;
             stored.independent_ok = present.independent_ok;
         }
+        if view.current.is_about_slow_target() {
+            let mut explanations = Explanations::read(&stored);
+            explanations.measurement =
+                slow::describe(view, tally(view).slow).or(explanations.measurement);
+            explanations.write(&mut stored);
+        }
         stored.independent = present.independent;
         stored.independent_eligible = present.independent_eligible;
         stored.abstaining = present.abstaining;
@@ -161,11 +167,18 @@ pub(super) fn reaching(view: &View, proposal: &Proposal, tally: &Tally) -> Set {
 }
 
 /// Describes a slowdown, a lossy path or a stuck rollout.
-pub(super) fn measurement(view: &View, proposal: &Proposal, tally: &Tally) -> Option<String> {
+pub(super) fn measurement(
+    view: &View,
+    proposal: &Proposal,
+    tally: &Tally,
+    memory: &Memory,
+) -> Option<String> {
     if proposal.is_about_paths() {
         Some(path::describe(view))
     } else if proposal.reason == Some(Cause::Latency) {
-        degraded::describe_latency(view, tally)
+        slow::describe(view, tally.slow)
+    } else if proposal.reason == Some(Cause::NewBaseline) {
+        slow::describe_acceptance(view, memory)
     } else if proposal.reason == Some(Cause::MixedRollout) {
         let behind = Rollout::of(view)?.behind.join(", ");
         Some(format!("An earlier version still runs in {behind}"))
@@ -192,6 +205,7 @@ fn add_explanations(
     view: &View,
     proposal: &Proposal,
     tally: &Tally,
+    memory: &Memory,
     reach: Set,
     evidence: &mut Evidence,
 ) {
@@ -199,7 +213,7 @@ fn add_explanations(
     let mut explanations = Explanations {
         scope: told(&covers).filter(|scope| !scope.is_empty()),
         target_part: target_part(view, proposal, tally),
-        measurement: measurement(view, proposal, tally),
+        measurement: measurement(view, proposal, tally, memory),
         ..Explanations::default()
     };
 
@@ -272,7 +286,7 @@ pub(crate) fn evidence(
     {
         evidence.span_ms = view.now.saturating_sub(at.max(view.current.since));
     }
-    add_explanations(view, proposal, tally, reach, &mut evidence);
+    add_explanations(view, proposal, tally, memory, reach, &mut evidence);
     add_singled_out(view, proposal, tally, &mut evidence);
     with_alternative_votes(view, evidence, memory)
 }
