@@ -5,11 +5,11 @@ mod reading;
 
 use api_types::incidents::{IncidentKind, WitnessState};
 use assessment::internal::{
-    Access, Answer, Assessment, Closure, Impact, first_failure, is_refusal, limits_only_calls,
-    needs_history, shows_success,
+    Access, Answer, Assessment, Closure, Concern, Impact, first_failure, is_refusal,
+    limits_only_calls, needs_history, shows_success,
 };
-use incident::Ms;
-use incident::internal::Update;
+use incident::internal::{Topic, Update};
+use incident::{Details, Ms};
 use verdict::Transition;
 use verdict::internal::{Explanations, is_past_outage};
 
@@ -102,10 +102,13 @@ impl Tracker {
         };
         self.record_access(name, transition, &reading.access, transition.at);
 
-        let has_path_warning = path_warning(&self.engine, name).is_some();
+        let subject = Topic::Monitor(name, Concern::Verdict).subject();
+        let problem = self.engine.failing_details(&subject);
+        let is_about_timing = path_warning(&self.engine, name).is_some()
+            || problem.is_some_and(Details::is_about_slow_server);
         let closure = Assessment::of(transition).closure;
         reading.verdict.closure =
-            closure.filter(|closure| *closure != Closure::NewBaseline || has_path_warning);
+            closure.filter(|closure| *closure != Closure::NewBaseline || is_about_timing);
 
         let now = facts.now().max(transition.at);
         self.handle_verdict(facts, reading.verdict, now);

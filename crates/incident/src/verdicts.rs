@@ -336,6 +336,12 @@ impl Details {
         is_path(self.reason.as_deref(), self.scope.as_deref())
     }
 
+    /// Returns whether the server itself is slow, and not the path to it.
+    #[must_use]
+    pub fn is_about_slow_server(&self) -> bool {
+        self.assess(Verdict::Degraded).cause == Cause::Latency
+    }
+
     /// Returns whether the problem is an agent's, so that its headline is the whole title.
     pub(crate) fn is_about_uplink(&self) -> bool {
         uplink_agent(self.scope.as_deref()).is_some()

@@ -1,5 +1,6 @@
 //! The warnings that a monitor ignores.
 
+mod slowness;
 mod widgets;
 
 use std::ops::RangeInclusive;
@@ -26,6 +27,7 @@ struct Docs {
     elapsed: Ms,
     options: MonitorOptions,
     rejects_tools: bool,
+    is_recovering: bool,
     latest: Option<Transition>,
     findings: FindingList,
     expiries: Option<Expiries>,
@@ -51,6 +53,9 @@ impl Facts<()> for Docs {
     }
     fn rejects_tools(&self, _: &str) -> bool {
         self.rejects_tools
+    }
+    fn is_recovering(&self, _: &str) -> bool {
+        self.is_recovering
     }
     fn latest_edit(&self, _: &str, _: RangeInclusive<Ms>) -> Option<MonitorEdit> {
         Some(MonitorEdit::new(
@@ -147,6 +152,16 @@ impl World {
             evidence.rule = "4c".into();
             assert!(RuleId::BadAddress.decided(&evidence));
         }
+        self.judge_by(evidence, verdict, reason, scope);
+    }
+
+    fn judge_by(
+        &mut self,
+        evidence: Evidence,
+        verdict: Verdict,
+        reason: &str,
+        scope: Option<&str>,
+    ) {
         let transition = Transition {
             at: self.docs.now(),
             since: self.docs.now(),

@@ -8,6 +8,9 @@ use super::timers::Timer;
 use super::{Engine, Track};
 use crate::{Details, MINUTE, Ms, Observation, Signal, Subject};
 
+/// A scan, which may defer a warning again, comes within this time.
+const UNTIL_NEXT_SCAN: Ms = MINUTE / 2;
+
 /// A problem that opens an incident if it lasts until `due`.
 #[derive(Debug, Clone)]
 pub(super) struct Pending {
@@ -95,6 +98,15 @@ impl Engine {
         }
     }
 
+    /// Holds back the warning about a slow server, because its latest probes are fast.
+    pub(super) fn defer_slowness(&mut self, subject: &Subject, now: Ms) {
+        let pending = self.pending.get(subject);
+        let condition = pending.and_then(|pending| pending.observation.condition());
+        if condition.is_some_and(|condition| condition.details.is_about_slow_server()) {
+            self.defer_opening(subject, now + UNTIL_NEXT_SCAN);
+        }
+    }
+
     pub(crate) fn pending(&self) -> impl Iterator<Item = &Observation> {
         self.pending.values().map(|pending| &*pending.observation)
     }
@@ -106,6 +118,10 @@ impl Engine {
         };
 
         let mut due = observation.at + condition.delay;
+        if condition.details.is_about_slow_server() {
+            // The verdict has waited for several slow probes already.
+            due = (condition.since + condition.delay).clamp(observation.at, due);
+        }
         if let Some(running) = self.pending.get(&observation.subject)
             && !running.is_ignored
             && !BY_EXPIRY.applies(self, &running.observation, observation.at)

@@ -28,6 +28,10 @@ impl Engine {
 
     /// Records whether a problem that continues has stopped for now. This sends no message.
     pub fn set_recovering(&mut self, subject: &Subject, is_recovering: bool, now: Ms) {
+        if is_recovering {
+            self.defer_slowness(subject, now);
+        }
+
         let failing = self
             .member(subject)
             .filter(|(_, member)| member.state == MemberState::Failing);
