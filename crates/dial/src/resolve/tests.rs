@@ -181,7 +181,8 @@ async fn waits_for_the_other_family_if_the_first_has_no_route() {
 /// No socket can connect to the broadcast address, or to a link-local one without a zone.
 #[test]
 fn a_failed_query_is_reported_if_the_other_familys_addresses_are_unusable() {
-    let (with_ipv6, without_ipv6): (fn() -> bool, fn() -> bool) = (|| true, || false);
+    let with_ipv6: fn() -> bool = || true;
+    let without_ipv6: fn() -> bool = || false;
     for (address, failure, may_use_ipv6, is_reported) in [
         ("fe80::1", Reason::DnsServfail, without_ipv6, true),
         ("255.255.255.255", Reason::DnsServfail, with_ipv6, true),
