@@ -120,6 +120,20 @@ pub(crate) struct PlacedMonitor {
     work: Option<Work>,
 }
 
+impl PlacedMonitor {
+    fn apply(&self, states: &MonitorStates, now: std::time::Instant) {
+        let id = self.monitor.id.as_str();
+        states.set(&self.monitor, now);
+        if let Some(work) = self.work {
+            states.set_work(id, work);
+        }
+
+        states.skip_address_checks(id, self.skips_address_checks);
+        states.ignore_slowness(id, self.ignores_slowness);
+        states.require_public_ipv4(id, self.requires_public_ipv4);
+    }
+}
+
 #[derive(Deserialize)]
 struct PlacedFields {
     id: MonitorId,
@@ -268,15 +282,7 @@ impl Placement {
         let now = tokio::time::Instant::now().into_std();
         let now_ms = states.clock.ms(now);
         match update {
-            Update::Spec(placed) => {
-                states.set(&placed.monitor, now);
-                if let Some(work) = placed.work {
-                    states.set_work(placed.monitor.id.as_str(), work);
-                }
-                states.skip_address_checks(placed.monitor.id.as_str(), placed.skips_address_checks);
-                states.ignore_slowness(placed.monitor.id.as_str(), placed.ignores_slowness);
-                states.require_public_ipv4(placed.monitor.id.as_str(), placed.requires_public_ipv4);
-            }
+            Update::Spec(placed) => placed.apply(states, now),
             Update::History {
                 id,
                 interval,

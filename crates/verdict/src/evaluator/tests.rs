@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::internal::{AddressReport, ProbeResult, handle_result, handle_slow_probe};
 use crate::mesh::{Agreement, Attested, SelfTest};
-use crate::stages::evidence::{Ballot, Observation, SELF_TEST_TIMEOUT, Timing, Vote};
+use crate::stages::evidence::{Observation, SELF_TEST_TIMEOUT, Timing, Vote};
 use crate::stages::view::{LevelTally, Onset, Tally};
 use crate::types::MAX_PAUSE;
 use crate::witness::{Set, Witness};
