@@ -86,6 +86,23 @@ fn a_heavy_tail_is_not_slow() {
 }
 
 #[test]
+fn a_doubling_within_minutes_is_slow_at_any_interval() {
+    for interval in [10_000, 30_000, MINUTE] {
+        let mut latency = Latency::default();
+        for now in (0..10 * MINUTE / interval + 60).map(|count| count * interval) {
+            let risen = now.saturating_sub(60 * interval).min(5 * MINUTE);
+            let probe = Measurement {
+                took: 1000 + 1100 * risen / (5 * MINUTE),
+                ..Measurement::default()
+            };
+            latency.judge(probe, now, Decisive::default());
+            latency.learn(probe, interval);
+        }
+        assert!(latency.is_slow(), "{interval}");
+    }
+}
+
+#[test]
 fn a_further_rise_postpones_the_acceptance() {
     let rises = [vec![900; DAY - 60], vec![2000; DAY - 60]].concat();
     assert!(is_slow_after(&after_usual(&rises)));

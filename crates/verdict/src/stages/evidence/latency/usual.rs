@@ -14,8 +14,11 @@ use crate::Ms;
 pub(super) const WARMUP_SAMPLES: usize = 3;
 /// The averages start as the mean of this many probes.
 const SETTLING_SAMPLES: u8 = 16;
-/// Weight of a probe in the recent average and the spread.
-const SMOOTHING: f32 = 0.03;
+/// The time constant of the recent average and the spread. A count of probes would hide a rise that takes minutes.
+const RECENT_TIME: Ms = 30 * 60_000;
+/// Limits of a probe's weight in them. [`Fixed`] would round smaller steps away.
+const MIN_WEIGHT: f32 = 0.005;
+const MAX_WEIGHT: f32 = 0.03;
 /// Time constants with which the long average rises and falls.
 const RISE_TIME: Ms = 72 * 3_600_000;
 const FALL_TIME: Ms = 12 * 3_600_000;
@@ -186,7 +189,8 @@ impl Averages {
             } else {
                 FALL_TIME
             };
-            (SMOOTHING, (to_f32(interval) / to_f32(time)).min(SMOOTHING))
+            let weight = |time: Ms| (to_f32(interval) / to_f32(time)).min(MAX_WEIGHT);
+            (weight(RECENT_TIME).max(MIN_WEIGHT), weight(time))
         };
 
         // The mean distance of a normal distribution is 0.8 of its standard deviation.
