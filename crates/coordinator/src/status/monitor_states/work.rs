@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use model::{MonitorOptions, MonitorSpec};
+use model::{MonitorDefinition, MonitorOptions, MonitorSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use verdict::internal::{accept_slowdown, handle_other_work};
@@ -11,7 +11,7 @@ use verdict::internal::{accept_slowdown, handle_other_work};
 use super::MonitorStates;
 
 /// The fields, apart from `calls`, that choose a probe's server, route or steps.
-const FIELDS: [&str; 15] = [
+const FIELDS: [&str; 17] = [
     "url",
     "era",
     "lists",
@@ -20,6 +20,8 @@ const FIELDS: [&str; 15] = [
     "profile",
     "health",
     "connect_to",
+    "sni",
+    "host_header",
     "family",
     "http",
     "alt_svc",
@@ -35,6 +37,10 @@ pub(crate) struct Work(u64);
 
 impl Work {
     pub(crate) fn of(spec: &MonitorSpec, options: &MonitorOptions) -> Self {
+        let mut definition = MonitorDefinition::from(spec.clone());
+        definition.options = options.clone();
+        let ends_at_login = definition.checks_only_login();
+
         let (written, options) = (json!(spec), options.for_probe());
         let fields = FIELDS.map(|name| written.get(name).or(options.get(name)));
         let calls = spec
@@ -42,7 +48,7 @@ impl Work {
             .iter()
             .map(|call| json!([call.name, call.arguments]));
 
-        let text = json!([fields, Value::from_iter(calls)]).to_string();
+        let text = json!([fields, Value::from_iter(calls), ends_at_login]).to_string();
         let hash = digest(&SHA256, text.as_bytes());
         let bytes = hash.as_ref().iter().take(size_of::<u64>());
         Self(bytes.fold(0, |number, byte| number << 8 | u64::from(*byte)))
@@ -82,6 +88,19 @@ impl MonitorStates {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_first_credential_changes_the_work_of_a_login_check_but_a_rotation_does_not() {
+        let options = serde_json::from_value(json!({ "login_check": true })).unwrap();
+        let work = |headers: Value| {
+            let spec = json!({ "url": "https://a.example/mcp", "headers": headers });
+            Work::of(&serde_json::from_value(spec).unwrap(), &options)
+        };
+        let with_token = |token: &str| work(json!({ "authorization": format!("Bearer {token}") }));
+
+        assert_ne!(work(json!({})), with_token("first-token"));
+        assert_eq!(with_token("first-token"), with_token("second-token"));
+    }
 
     #[test]
     fn each_field_exists_and_affects_probes() {
