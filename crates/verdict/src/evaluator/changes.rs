@@ -109,7 +109,7 @@ impl Evaluator {
             (old.region == new.region && old.provider == new.provider).then_some(index)
         };
         let old_indices: Vec<_> = panel.witnesses().iter().map(old_index).collect();
-        self.reindex_results(&panel, &old_indices);
+        self.reindex_results(&panel, &old_indices, now);
         // During a fault, new agents probe as soon as they have received the monitor.
         let is_needed = self.current.is_explained() && !self.is_replaying;
         self.confirmations
@@ -127,7 +127,7 @@ impl Evaluator {
     }
 
     /// Adapts the results to a new panel. An agent that returns gets its usual latency back.
-    fn reindex_results(&mut self, panel: &Panel, old_indices: &[Option<usize>]) {
+    fn reindex_results(&mut self, panel: &Panel, old_indices: &[Option<usize>], now: Ms) {
         let results = &mut self.results;
         let before = self.witnesses.panel.witnesses().iter().enumerate();
         let leaving = before.filter(|(_, witness)| panel.find(&witness.agent).is_none());
@@ -140,11 +140,11 @@ impl Evaluator {
 
         results.reindex(old_indices, 1 + self.policy.calls.len());
         for (index, witness) in panel.witnesses().iter().enumerate() {
-            if let Some(latency) = results.absent.take(witness) {
+            if let Some(latency) = results.absent.take(witness, now) {
                 results.ballots[index].latency = latency;
             }
         }
-        results.absent.add(leaving);
+        results.absent.add(leaving, now);
     }
 
     /// Replaces the policy and discards all votes, which describe the old monitor. The verdict

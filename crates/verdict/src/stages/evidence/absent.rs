@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Latency;
-use crate::Witness;
+use crate::{Ms, Witness};
 
 /// More records are kept only if more agents leave at once.
 const USUAL_LIMIT: usize = 8;
@@ -11,8 +11,8 @@ const USUAL_LIMIT: usize = 8;
 #[derive(Debug)]
 struct Entry {
     agent: String,
-    /// The agent's last location. A stored record has none.
-    witness: Option<Arc<Witness>>,
+    /// The agent's last location, and when it left. A stored record has neither.
+    departure: Option<(Arc<Witness>, Ms)>,
     latency: Latency,
 }
 
@@ -22,14 +22,14 @@ pub(crate) struct AbsentAgents(Vec<Entry>);
 
 impl AbsentAgents {
     /// Adds the records of the agents that leave together.
-    pub(crate) fn add(&mut self, leaving: Vec<(Arc<Witness>, Latency)>) {
+    pub(crate) fn add(&mut self, leaving: Vec<(Arc<Witness>, Latency)>, now: Ms) {
         let limit = leaving.len().max(USUAL_LIMIT);
         let known = leaving
             .into_iter()
             .filter(|(_, latency)| latency.usual_ms().is_some());
         self.0.extend(known.map(|(witness, latency)| Entry {
             agent: witness.agent.clone(),
-            witness: Some(witness),
+            departure: Some((witness, now)),
             latency,
         }));
         self.0.drain(..self.0.len().saturating_sub(limit));
@@ -39,24 +39,27 @@ impl AbsentAgents {
     pub(crate) fn restore(&mut self, agent: String, latency: Latency) {
         self.0.push(Entry {
             agent,
-            witness: None,
+            departure: None,
             latency,
         });
     }
 
     /// Removes an agent's record. Returns it unless the agent has moved since.
-    pub(crate) fn take(&mut self, witness: &Witness) -> Option<Latency> {
+    pub(crate) fn take(&mut self, witness: &Witness, now: Ms) -> Option<Latency> {
         let position = self
             .0
             .iter()
             .position(|entry| entry.agent == witness.agent)?;
-        let entry = self.0.remove(position);
+        let mut entry = self.0.remove(position);
         self.0.shrink_to_fit();
 
-        let has_moved = entry.witness.is_some_and(|before| {
-            before.region != witness.region || before.provider != witness.provider
-        });
-        (!has_moved).then_some(entry.latency)
+        if let Some((before, left_at)) = entry.departure {
+            if before.region != witness.region || before.provider != witness.provider {
+                return None;
+            }
+            entry.latency.skip(now.saturating_sub(left_at));
+        }
+        Some(entry.latency)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&String, &Latency)> {

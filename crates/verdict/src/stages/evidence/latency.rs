@@ -188,6 +188,14 @@ impl Latency {
         Some(Ending::Accepted { before, after })
     }
 
+    /// Leaves a time without probes out of a slowdown, whose latest figures are then out of date.
+    pub(crate) fn skip(&mut self, gap: Ms) {
+        if let Some(excess) = &mut self.excess {
+            excess.since += gap;
+            excess.current = None;
+        }
+    }
+
     /// Forgets a slowdown that began at `at` or later, because the agent itself has caused it.
     pub(crate) fn withdraw_since(&mut self, at: Ms) {
         if self.slow_since() >= Some(at) {

@@ -103,6 +103,20 @@ fn a_doubling_within_minutes_is_slow_at_any_interval() {
 }
 
 #[test]
+fn a_pause_neither_prolongs_a_slowdown_nor_keeps_its_figures() {
+    let mut latency = Latency::default();
+    play(&mut latency, &after_usual(&[2000; 3]));
+
+    latency.skip(10 * MINUTE);
+    assert_eq!(latency.slow_since(), Some(10 * MINUTE));
+    assert!(latency.current().is_none());
+
+    play(&mut latency, &[3000]);
+    assert_eq!(latency.current().unwrap().took, 3000);
+    assert_eq!(latency.usual_ms().map(f32::round), Some(200.0));
+}
+
+#[test]
 fn a_further_rise_postpones_the_acceptance() {
     let rises = [vec![900; DAY - 60], vec![2000; DAY - 60]].concat();
     assert!(is_slow_after(&after_usual(&rises)));
