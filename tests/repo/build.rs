@@ -25,7 +25,7 @@ fn packages(selection: &str) -> BTreeSet<String> {
 fn planned_commands(arguments: &[&str]) -> String {
     let output = Command::new("make")
         .current_dir(root())
-        .arg("--dry-run")
+        .args(["--dry-run", "--no-print-directory"])
         .args(arguments)
         .env_remove("MAKEFLAGS")
         .output()
