@@ -1,6 +1,7 @@
 //! The decisions around a [`Gate`]. [`History`] tells a monitor's releases apart, and
 //! [`Watch`] turns what the coordinator sees into the evidence of one gate.
 
+mod baseline;
 mod harms;
 mod history;
 mod observation;
@@ -12,6 +13,7 @@ mod staleness;
 mod watch;
 mod widgets;
 
+pub use baseline::{BaselineReader, PastProbe};
 pub use history::History;
 pub use observation::{AgentState, Interruption, Observation};
 pub use refusals::UsualRefusals;

@@ -1,32 +1,24 @@
 //! Reads a monitor's probes and state for the core of its gate.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api_types::failures::IncidentFailure;
-use api_types::gate_evidence::Decision;
-use api_types::gates::Gate;
 use assessment::internal::is_serving;
 use contract::internal::breaking_since;
-use deploy_gate::MIN_BASELINE_PROBES;
-use deploy_gate::internal::{AgentState, History, Interruption, Observation, UsualRefusals, Watch};
+use deploy_gate::internal::{
+    AgentState, BaselineReader, History, Interruption, Observation, PastProbe, Watch,
+};
 use model::verdict::{Fault, Verdict};
 use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};
 use verdict::Witness;
-use window::Distribution;
 
 use super::Deploys;
 use super::gates::{LONG_HISTORY, SHORT_HISTORY};
-use super::records::Record as _;
 use super::runner::Progress;
-use crate::base::clock::unix_ms;
-
 use crate::history::probes::{self, Stored, StoredProbe};
 use crate::status::detail::MonitorDetail;
-
-/// Length of the baseline before a deploy, in milliseconds.
-const BASELINE_MS: u64 = 3 * 3_600_000;
 
 impl Deploys {
     /// Passes on the probes that were stored since the last call.
@@ -73,10 +65,7 @@ impl Deploys {
         Ok(())
     }
 
-    /// Reads the refusals, and the p95 of each agent that had enough successes before the deploy.
-    ///
-    /// Probes from gates that rolled back are skipped. There are enough of them to raise the p95,
-    /// so a second attempt with the same slow version would be promoted.
+    /// Reads the probes with which the gate compares its release.
     async fn read_baseline(
         &self,
         gated: &MonitorId,
@@ -85,38 +74,21 @@ impl Deploys {
     ) -> Result<(), StoreError> {
         let monitor = watch.core.spec().baseline.as_ref().unwrap_or(gated);
         let history = self.history(monitor.as_str(), LONG_HISTORY, &[]).await?;
-        let rolled_back = history
-            .gates
-            .iter()
-            .filter(|gate| gate.decision == Decision::Rollback);
-        let period = |gate: &Gate| Some(gate.at_ms()..=unix_ms(gate.decided_at?.0));
-        let skipped: Vec<_> = rolled_back.filter_map(period).collect();
-        let range = watch.deployed_ms.saturating_sub(BASELINE_MS)..watch.deployed_ms;
-        let mut refusals = UsualRefusals::new(&history);
-        let end = refusals.baseline_end(watch.deployed_ms);
-        let earlier = end.saturating_sub(BASELINE_MS)..end.min(range.start);
-        if !earlier.is_empty() {
-            let add = |probe: StoredProbe<'_>| add_to_baseline(&mut refusals, &probe, clients);
-            probes::read(&self.store, monitor, earlier, add).await?;
+        let mut reader = BaselineReader::new(&history, watch);
+        while let Some(range) = reader.next_range() {
+            let add = |probe: StoredProbe<'_>| {
+                let widgets = probe.widgets();
+                reader.handle_probe(PastProbe {
+                    agent: &probe.from.agent,
+                    started: probe.at_ms,
+                    outcome: &probe.outcome,
+                    took: Duration::from_micros(probe.total_us),
+                    widgets: widgets.map(|(began, report)| (began, report.requiring(clients))),
+                });
+            };
+            probes::read(&self.store, monitor, range, add).await?;
         }
-        let mut durations: BTreeMap<String, Distribution> = BTreeMap::new();
-        let add = |probe: StoredProbe<'_>| {
-            add_to_baseline(&mut refusals, &probe, clients);
-            if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. })
-                && !skipped.iter().any(|period| period.contains(&probe.at_ms))
-            {
-                durations
-                    .entry(probe.from.agent.clone())
-                    .or_default()
-                    .add(probe.total_us);
-            }
-        };
-        probes::read(&self.store, monitor, range, add).await?;
-        durations.retain(|_, durations| durations.count() >= MIN_BASELINE_PROBES);
-        let p95 = |(agent, durations): (String, Distribution)| {
-            Some((agent, Duration::from_micros(durations.quantile(0.95)?)))
-        };
-        watch.set_baseline(durations.into_iter().filter_map(p95).collect(), &refusals);
+        reader.finish(watch);
         Ok(())
     }
 
@@ -211,16 +183,5 @@ fn failure_sentence(failure: &IncidentFailure) -> String {
     match failure.words() {
         "" => format!("The latest error was {}.", failure.headline()),
         words => format!("The latest error was {}: \"{words}\".", failure.headline()),
-    }
-}
-
-fn add_to_baseline(
-    usual: &mut UsualRefusals,
-    probe: &StoredProbe<'_>,
-    clients: &BTreeSet<model::Application>,
-) {
-    usual.add(&probe.from.agent, probe.at_ms, &probe.outcome);
-    if let Some((began, report)) = probe.widgets() {
-        usual.add_widgets(probe.at_ms, began, &report.requiring(clients));
     }
 }
