@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! gate-quality [RUNS [FIRST_SEED]]
+//! gate-quality series [RUNS [FIRST_SEED]]
 //! ```
 //!
 //! Prints a Markdown table, and exits with 1 if a scenario misses its target.
@@ -11,6 +12,7 @@
 mod gate_quality {
     pub(crate) mod deciders;
     pub(crate) mod scenarios;
+    pub(crate) mod series;
     pub(crate) mod world;
 }
 
@@ -21,16 +23,52 @@ use anyhow::Context as _;
 use api_types::gate_evidence::Decision;
 use gate_quality::deciders::{self, Outcome};
 use gate_quality::scenarios::{SCENARIOS, Scenario, Target};
+use gate_quality::series::{Practice, Rates};
 use gate_quality::world::World;
 
 fn main() -> anyhow::Result<ExitCode> {
-    let number = |position, default| {
-        let text = std::env::args().nth(position);
-        let parsed = text.map_or(Ok(default), |text| text.parse::<u64>());
-        parsed.context("usage: gate-quality [RUNS [FIRST_SEED]]")
+    let mut arguments = std::env::args().skip(1).peekable();
+    let is_series = arguments.next_if_eq("series").is_some();
+    let mut number = |default| {
+        let parsed = arguments
+            .next()
+            .map_or(Ok(default), |text| text.parse::<u64>());
+        parsed.context("usage: gate-quality [series] [RUNS [FIRST_SEED]]")
     };
-    let (runs, first) = (number(1, 4000)?.max(1), number(2, 0)?);
+    let runs = number(if is_series { 200 } else { 4000 })?.max(1);
+    let first = number(0)?;
+
     let seeds = first..first + runs;
+    Ok(if is_series {
+        print_series(&seeds)
+    } else {
+        print_single_deploys(&seeds)
+    })
+}
+
+fn print_series(seeds: &Range<u64>) -> ExitCode {
+    println!("| Rollout | Server's version | {} |", Rates::HEADINGS);
+    println!("|---|---|---|---|---|---|");
+    let (mut visible, mut all) = (Rates::default(), Rates::default());
+    for practice in Practice::all() {
+        let rates = Rates::of(practice, seeds.clone());
+        println!("| {practice} | {rates} |");
+        all.merge(rates);
+        if practice.shows_rollouts() {
+            visible.merge(rates);
+        }
+    }
+
+    println!("| All but the last two | | {visible} |");
+    println!("| All | | {all} |");
+    if visible.meets_targets() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
+}
+
+fn print_single_deploys(seeds: &Range<u64>) -> ExitCode {
     println!(
         "| Scenario | Gate rolls back | Gate promotes | Fixed rule, 60 s | Fixed rule, 5 s | Target |"
     );
@@ -51,7 +89,7 @@ fn main() -> anyhow::Result<ExitCode> {
         let (name, slow, fast) = (scenario.name, fixed(60), fixed(5));
         println!("| {name} | {rollback} | {promote} | {slow} | {fast} | {target} |");
     }
-    Ok(status)
+    status
 }
 
 /// The outcomes of all runs of one scenario.
