@@ -284,6 +284,7 @@ async fn drive_sequence(
         let mut link = Link::new(dialer.clone(), endpoint, job.origin, job.alpn, &job.network);
         link.spreads_session =
             check.is_some() && depth != Depth::Widgets && plan.era == model::EraPolicy::Legacy;
+        link.spreads_stateless = depth == Depth::Shifted;
         let mut driver = EventLoop::new(link, https_link(dialer, job), headers);
         // The health check runs concurrently, so it does not use up the sequence's time.
         let health_check = async {

@@ -59,7 +59,7 @@ pub mod internal {
     pub use crate::client_check::{ClientCheck, ClientSupport, Rejection};
     pub use crate::entry::run;
     pub use crate::job::Extras;
-    pub use crate::other_era::{OtherEra, check_other_era, may_be_modern_fault};
+    pub use crate::other_era::{ListDifference, OtherEra, check_other_era, may_be_modern_fault};
     pub use crate::proxy_hint::ignored_proxy_variable;
     pub use crate::report::{Readings, Surveyed};
     pub use crate::results::CallResults;

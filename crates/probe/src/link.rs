@@ -68,6 +68,8 @@ pub(crate) struct Link {
     pub(crate) fallback: Fallback,
     /// Whether each request of a session gets a new connection.
     pub(crate) spreads_session: bool,
+    /// Whether that also applies without a session, for load balancers that route connections.
+    pub(crate) spreads_stateless: bool,
     /// Counts and limits the bytes read across all connections.
     pub(crate) meter: Meter,
     /// The most recent connection failure.
@@ -106,6 +108,7 @@ impl Link {
             deviation: Deviation::watch(&mut dialer),
             fallback: Fallback::watch(&mut dialer),
             spreads_session: false,
+            spreads_stateless: false,
             dialer,
             endpoint,
             origin,

@@ -4,8 +4,10 @@
 //! era by default. The check calls no tools, because a call must not run twice, and its time is not
 //! part of the probe's.
 
+mod legacy_faults;
 mod modern_era;
 mod modern_faults;
+mod repeats;
 mod tool_lists;
 
 use std::net::SocketAddr;
@@ -14,29 +16,25 @@ use std::time::{Duration, Instant};
 use dial::Dialer;
 use dial::internal::RebindingGuard;
 use mcp::Plan;
-use mcp::internal::{Depth, LISTS_BOTH_ERAS};
+use mcp::internal::{Depth, LISTS_BOTH_ERAS, PlanOptions};
 use model::expect::Expect;
 use model::internal::login::is_only_login;
 use model::internal::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
-use model::report::{CheckReport, StepReport};
 use model::{
-    CheckId, Class, Client, Era, EraPolicy, Failure, Outcome, Phase, Profile, Reason, Report,
-    Severity, Step,
+    CheckId, Client, Era, EraPolicy, Failure, Outcome, Phase, Profile, Reason, Report, Severity,
+    Step,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
 use crate::job::Extras;
 use crate::report::{Survey, Surveyed};
-use crate::{Job, driver, login};
+use crate::{Job, driver, login, report};
 pub use modern_faults::may_be_modern_fault;
+pub use tool_lists::ListDifference;
 
 /// The requests that a brief legacy check must have time for.
 const BRIEF_REQUESTS: u32 = 3;
-/// The JSON-RPC codes for an unsupported request, method, parameter, header, capability and version.
-const UNSUPPORTED: [i64; 6] = [-32600, -32601, -32602, -32020, -32021, -32022];
-/// Words by which an error with another code means the same.
-const UNSUPPORTED_WORDS: [&str; 4] = ["version", "method", "support", "legacy"];
 
 /// The state of a server's other era.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +53,8 @@ pub enum OtherEra {
     Broken(String),
     /// The legacy era works, and the modern era lacks the tools that this cause names.
     HasMoreTools(String),
+    /// The eras listed different tools once. The requests may have reached different releases.
+    Differs(Box<ListDifference>),
 }
 
 impl OtherEra {
@@ -96,7 +96,7 @@ impl OtherEra {
         let (mark, detail) = match self {
             Self::Works => (LEGACY_WORKS, None),
             Self::Absent | Self::Rejected(_) => (LEGACY_ABSENT, None),
-            Self::Unknown => (LEGACY_UNKNOWN, None),
+            Self::Unknown | Self::Differs(_) => (LEGACY_UNKNOWN, None),
             Self::TimedOut(cause) => (LEGACY_UNKNOWN, Some(in_legacy("wait", cause))),
             Self::Broken(cause) => (Client::TypeScript.source(), Some(in_legacy("fail", cause))),
             Self::HasMoreTools(cause) => {
@@ -144,7 +144,15 @@ pub(crate) async fn survey(
     if has_succeeded(&survey.report) || may_be_modern_fault(&survey.report) {
         let took = now().saturating_duration_since(began);
         let check = check_other_era(dialer, &job, survey, took, Depth::Thorough, cancel);
-        if let Some((state, _)) = Box::pin(check).await {
+        if let Some((mut state, _)) = Box::pin(check).await {
+            if let OtherEra::Differs(difference) = &state {
+                let deadline = began + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
+                let quota = surveyed.readings.quota;
+                let first = &survey.report;
+                let repeats =
+                    repeats::decide(dialer, &job, first, quota, difference, deadline, cancel);
+                state = Box::pin(repeats).await;
+            }
             state.add_to(&mut survey.report, &job.plan);
         }
     }
@@ -196,24 +204,26 @@ pub async fn check_other_era(
         } else {
             depth
         };
-        let Some(second) = read_lists(dialer, job, EraPolicy::Legacy, left, depth, cancel).await
-        else {
+        let second = read_lists(dialer, job, EraPolicy::Legacy, left, depth, cancel).await;
+        let Some(Surveyed { survey: second, .. }) = second else {
             break;
         };
         let legacy = &second.report;
         found = (
-            judge(legacy, is_advertised, &job.plan),
+            legacy_faults::judge(legacy, is_advertised, &job.plan),
             brief_requests(legacy),
         );
         let is_served =
             found.0 == OtherEra::Works || legacy.outcome.reason() == Some(Reason::CheckViolated);
         let difference = tool_lists::compare(probed, &second).filter(|_| is_served);
-        if difference.is_some() || is_served && !has_succeeded(first) && may_be_chance(first) {
-            found.0 = if Box::pin(is_reproducible(dialer, job, probed, deadline, cancel)).await {
-                difference.unwrap_or(found.0)
-            } else {
-                OtherEra::Unknown
-            };
+        let is_different = difference.is_some();
+        if let Some(difference) = difference {
+            found.0 = OtherEra::Differs(Box::new(difference));
+        }
+        if is_served && !has_succeeded(first) && (is_different || may_be_chance(first)) {
+            if !Box::pin(is_reproducible(dialer, job, first, deadline, cancel)).await {
+                found.0 = OtherEra::Unknown;
+            }
             break;
         }
         if !matches!(found.0, OtherEra::Broken(_)) || !may_be_chance(legacy) {
@@ -230,27 +240,25 @@ async fn read_lists(
     timeout: Duration,
     depth: Depth,
     cancel: &CancellationToken,
-) -> Option<Survey> {
+) -> Option<Surveyed> {
     let mut job = reduced(job, era, timeout);
     job.plan.keep_listing = true;
-    driver::run_check(dialer, job, depth, cancel).await
+    let probed = driver::collect_check(dialer, job, PlanOptions::NONE, depth, cancel).await?;
+    Some(report::assemble(*probed, None))
 }
 
-/// Returns whether the modern era gives the same result again. The eras also seem to differ if the
+/// Returns whether the modern era fails in the same way again. The eras also seem to differ if the
 /// server changes between two requests.
 async fn is_reproducible(
     dialer: &Dialer,
     job: &Job,
-    first: &Survey,
+    first: &Report,
     deadline: Instant,
     cancel: &CancellationToken,
 ) -> bool {
     let left = deadline.saturating_duration_since(now());
     let again = read_lists(dialer, job, EraPolicy::Modern, left, Depth::Brief, cancel).await;
-    again.is_some_and(|again| {
-        again.report.outcome.reason() == first.report.outcome.reason()
-            && tool_lists::names(first).is_none_or(|names| tool_lists::names(&again) == Some(names))
-    })
+    again.is_some_and(|again| again.survey.report.outcome.reason() == first.outcome.reason())
 }
 
 const fn has_succeeded(report: &Report) -> bool {
@@ -297,11 +305,6 @@ fn brief_requests(report: &Report) -> u32 {
         .sum()
 }
 
-fn has_lost_session(report: &Report) -> bool {
-    let mut steps = report.steps.iter().filter(|it| it.step != Step::Close);
-    steps.any(|it| it.reason == Some(Reason::McpSessionLost))
-}
-
 /// Returns whether the fault is one that an overloaded or restarting server has in any era.
 fn may_be_chance(report: &Report) -> bool {
     let mut reasons = report.steps.iter().filter_map(|it| it.reason);
@@ -316,62 +319,4 @@ fn may_be_chance(report: &Report) -> bool {
                 | Reason::TcpReset
         )
     })
-}
-
-/// Returns what a legacy probe shows about a server whose modern era responds.
-fn judge(legacy: &Report, is_advertised: bool, plan: &Plan) -> OtherEra {
-    let breaks = |it: &&CheckReport| it.breaks(Client::TypeScript) && it.severity != Severity::Note;
-    if let Some(check) = legacy.checks.iter().find(breaks) {
-        let detail = check.detail.as_deref().unwrap_or_default();
-        let cause = detail.split_once(" fail: ").map_or(detail, |(_, it)| it);
-        return OtherEra::Broken(cause.to_owned());
-    }
-    if has_lost_session(legacy) {
-        let cause = "the server lost a new session; with several workers, make it stateless or \
-                     share sessions";
-        return OtherEra::Broken(cause.to_owned());
-    }
-    let (failure, step) = match legacy.outcome {
-        Outcome::Ok | Outcome::Degraded { .. } => return OtherEra::Works,
-        Outcome::Inconclusive { .. } => return OtherEra::Unknown,
-        Outcome::Failed(failure) => (failure, legacy.failed_step()),
-    };
-    let (reason, detail) = (failure.reason, step.and_then(|it| it.detail.as_deref()));
-    let detail = detail.or_else(|| legacy.violations().first()?.detail.as_deref());
-    let cause = format!("{}: {}", failure.step, detail.unwrap_or(reason.as_str()));
-    let is_network = reason.class() == Class::Network && reason != Reason::TcpReset;
-    if is_network || matches!(reason, Reason::RateLimited | Reason::WafChallenge) {
-        return OtherEra::Unknown;
-    }
-    if reason.is_timeout() {
-        let waited = Duration::from_micros(step.map_or(0, |it| it.total_us));
-        let had_time = waited >= plan.step_timeout.min(plan.total_timeout / 2) * 9 / 10;
-        return if had_time {
-            OtherEra::TimedOut(cause)
-        } else {
-            OtherEra::Unknown
-        };
-    }
-    let names_legacy_revision = legacy
-        .violations()
-        .iter()
-        .any(|it| it.id == CheckId::InitVersionEcho);
-    let may_be_absent = legacy.era.is_none() && !is_advertised && !names_legacy_revision;
-    match legacy.steps.first().filter(|_| may_be_absent) {
-        Some(handshake) => judge_handshake(handshake, cause),
-        None => OtherEra::Broken(cause),
-    }
-}
-
-/// Returns what a failed `initialize` shows about a server that has not listed the legacy era.
-fn judge_handshake(step: &StepReport, cause: String) -> OtherEra {
-    let detail = step.detail.as_deref().unwrap_or_default().to_lowercase();
-    let has_word = UNSUPPORTED_WORDS.iter().any(|word| detail.contains(word));
-    match (step.http_status, step.rpc_code) {
-        (_, Some(code)) if UNSUPPORTED.contains(&code) || has_word => OtherEra::Absent,
-        (Some(400 | 404 | 405 | 406 | 410 | 415 | 422 | 426 | 501), _) => OtherEra::Rejected(cause),
-        _ => OtherEra::Broken(format!(
-            "{cause}; if that is intended, set the era to modern"
-        )),
-    }
 }

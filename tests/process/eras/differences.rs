@@ -1,5 +1,8 @@
 //! Servers whose eras give different tool lists, and releases that break one era.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use axum::response::IntoResponse as _;
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
@@ -10,8 +13,25 @@ use super::probe;
 
 /// Starts a server with this tool list in each era, and returns its URL. `null` gives a 500.
 async fn serve(modern: Value, legacy: Value) -> String {
+    serve_routed(move |_| (modern.clone(), legacy.clone()))
+        .await
+        .0
+}
+
+/// Like [`serve`], but `route` selects the lists by the number of earlier requests. Also returns the
+/// number of list requests.
+async fn serve_routed(
+    route: impl Fn(usize) -> (Value, Value) + Clone + Send + Sync + 'static,
+) -> (String, Arc<AtomicUsize>) {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let list_requests = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&list_requests);
     let respond = async move |headers: HeaderMap, body: String| {
         let request: Value = serde_json::from_str(&body).unwrap();
+        let (modern, legacy) = route(requests.fetch_add(1, Ordering::Relaxed));
+        if request["method"] == "tools/list" {
+            counted.fetch_add(1, Ordering::Relaxed);
+        }
         let is_modern = headers
             .get("mcp-protocol-version")
             .is_some_and(|it| it == "2026-07-28");
@@ -39,7 +59,7 @@ async fn serve(modern: Value, legacy: Value) -> String {
     let url = format!("http://{}/mcp", socket.local_addr().unwrap());
     let routes = axum::Router::new().route("/mcp", axum::routing::post(respond));
     tokio::spawn(axum::serve(socket, routes).into_future());
-    url
+    (url, list_requests)
 }
 
 /// Returns a list that is valid in both eras, with a tool for each letter.
@@ -101,11 +121,40 @@ async fn fault_is_charged_only_to_the_clients_of_its_era() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn probe_does_not_blame_an_era_for_mixed_releases() {
+    // Each digit is the release that gets a request. The last pattern is a random split.
+    for pattern in ["01", "001", "0000100000", "01101000111010110010011"] {
+        let (url, _) = serve_routed(move |turn| {
+            let is_new = pattern.as_bytes()[turn % pattern.len()] == b'1';
+            let tools = list(if is_new { "ab" } else { "a" });
+            (tools.clone(), tools)
+        })
+        .await;
+        for _ in 0..10 {
+            let (report, words) = probe(&url, &[]);
+            assert!(words.starts_with("ok"), "{pattern}: {}", report["summary"]);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn probe_repeats_only_lists_that_differ() {
+    for (legacy, expected) in [("ab", 2), ("a", 18)] {
+        let (url, list_requests) = serve_routed(move |_| (list("ab"), list(legacy))).await;
+        probe(&url, &[]);
+        assert_eq!(list_requests.load(Ordering::Relaxed), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn monitor_reports_which_era_fails() {
     let rig = Rig::start(&["--local-agent", "--allow", "127.0.0.1"]).await;
     let watch = async |name: &str, url: String, text: &str| {
         let spec = json!({ "url": url, "interval": "10s", "contract": { "watch": false } });
         rig.put_at(&format!("monitors/{name}"), spec).await;
+        // A gate shortens the interval, because a difference takes 12 probes to become a fault.
+        let gate = json!({ "monitor": name, "interval": "1s" });
+        assert_eq!(rig.call("POST", "gates", &gate).await.status, 201);
         rig.until(&format!("monitors/{name}/status"), 60, |it| {
             it.to_string().contains(text)
         })

@@ -298,6 +298,7 @@ impl Core {
             self.check_widgets(&item, &report, is_slot, change.as_ref());
         }
         record::attach_host(&mut outcome, facts);
+        self.attach_era_difference(&mut outcome, &report);
 
         // Failures and confirmations are urgent. A verdict waits for a confirmation, whatever its
         // outcome.

@@ -3,6 +3,7 @@
 //! Every result of the monitor carries a known fault, so that the verdict does not change between
 //! checks.
 
+mod lists;
 mod run;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use probe::internal::OtherEra;
 
 use crate::era_memory::DETECTION_INTERVAL;
 use crate::item::Item;
+use lists::ListHistory;
 use run::EraCheck;
 pub(super) use run::version_of;
 
@@ -53,6 +55,7 @@ struct State {
     is_version_new: bool,
     /// The latest fault, and the number of checks without a fault that end it.
     fault: Option<Box<(OtherEra, u8)>>,
+    lists: ListHistory,
 }
 
 impl EraChecks {
@@ -103,7 +106,7 @@ impl EraChecks {
         };
         let is_due = state.probes_to_skip == 0 || state.extra_checks > 0;
         state.probes_to_skip = state.probes_to_skip.saturating_sub(1);
-        is_due.then_some(Depth::Brief)
+        state.lists.next_depth().or(is_due.then_some(Depth::Brief))
     }
 
     /// Records a check of `requests` after a probe of `probe_requests`.
@@ -124,6 +127,7 @@ impl EraChecks {
         } else {
             found
         };
+        let found = state.lists.handle_check(found);
         state.extra_checks = state.extra_checks.saturating_sub(1);
         state.unknown_checks = if found == OtherEra::Unknown {
             state.unknown_checks.saturating_add(1)
@@ -141,6 +145,9 @@ impl EraChecks {
             fault.1 -= 1;
         }
         state.fault.take_if(|fault| fault.1 == 0);
+        if state.fault.is_none() {
+            state.lists.handle_recovery();
+        }
         state.is_routine = state.fault.is_none();
     }
 
@@ -182,6 +189,12 @@ impl EraChecks {
     /// Returns whether the latest check found that the server declines the other era.
     pub(crate) fn is_absent(&self, monitor: &str) -> bool {
         self.0.get(monitor).is_some_and(|state| state.is_absent)
+    }
+
+    /// Returns whether the eras list different tools, and it is not known yet if that is a fault.
+    pub(crate) fn is_undecided(&self, monitor: &str) -> bool {
+        let state = self.0.get(monitor);
+        state.is_some_and(|state| state.lists.is_undecided())
     }
 
     pub(crate) fn fault(&self, monitor: &str) -> Option<&OtherEra> {

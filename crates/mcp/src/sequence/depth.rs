@@ -16,6 +16,8 @@ const MAX_PINGS_US: u64 = 1_000_000;
 pub enum Depth {
     /// Neither the `GET` stream nor `ping`.
     Brief,
+    /// One `ping`. It moves the lists to another turn of a load balancer's round robin.
+    Shifted,
     /// The `GET` stream and one `ping`.
     Standard,
     /// Also more `ping` requests, so that one is likely to reach a worker that lacks the session.
@@ -32,7 +34,7 @@ impl Sequence {
         let wanted = match self.depth {
             Depth::Brief | Depth::Widgets => 0,
             Depth::Thorough if self.protocol.session.is_some() => THOROUGH_PINGS,
-            Depth::Standard | Depth::Thorough => 1,
+            Depth::Shifted | Depth::Standard | Depth::Thorough => 1,
         };
         pings.clone().count() < wanted
             && pings.clone().map(|it| it.total_us).sum::<u64>() < MAX_PINGS_US

@@ -125,7 +125,7 @@ impl Sequence {
         let is_wanted = is_streamable
             && !is_costly
             && !self.listener.clients.is_empty()
-            && !matches!(self.depth, Depth::Brief | Depth::Widgets);
+            && !matches!(self.depth, Depth::Brief | Depth::Shifted | Depth::Widgets);
         if is_wanted {
             self.detach_exchange(now);
             if let Some(running) = self.running.as_mut() {

@@ -36,7 +36,7 @@ impl Link {
         let next = {
             let mut state = self.state();
             // A server with one thread accepts no connection while another is open.
-            if state.has_session || state.next.is_some() {
+            if self.spreads_stateless || state.has_session || state.next.is_some() {
                 state.idle.retain(|it| matches!(it, Sender::H3(_)));
             }
             state.next.take()

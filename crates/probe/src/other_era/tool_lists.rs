@@ -1,6 +1,7 @@
 //! Compares the names of the tools that the two eras list.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use mcp::Listing;
 
@@ -10,6 +11,22 @@ use crate::report::Survey;
 /// The number of missing tools that a finding names.
 const MAX_NAMED: usize = 5;
 const MAX_NAME_CHARS: usize = 64;
+
+/// Two tool lists with different names, one from each era.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListDifference {
+    /// The hash of the names in the modern era.
+    pub modern: u64,
+    /// The hash of the names in the legacy era.
+    pub legacy: u64,
+    /// The fault to report if each era keeps giving its list.
+    pub fault: OtherEra,
+}
+
+/// Returns the hash by which a [`ListDifference`] identifies a list.
+pub(super) fn identity(names: &BTreeSet<&str>) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(names)
+}
 
 /// Returns the names of the tools that a client gets, or `None` if the probe does not show them.
 pub(super) fn names(survey: &Survey) -> Option<BTreeSet<&str>> {
@@ -25,11 +42,17 @@ pub(super) fn names(survey: &Survey) -> Option<BTreeSet<&str>> {
     }
 }
 
-/// Returns the fault of the era whose list lacks tools. If both do, it is that of the legacy era.
-pub(super) fn compare(modern: &Survey, legacy: &Survey) -> Option<OtherEra> {
+/// Returns how the lists differ. The fault is that of the era whose list lacks tools. If both do, it
+/// is that of the legacy era.
+pub(super) fn compare(modern: &Survey, legacy: &Survey) -> Option<ListDifference> {
     let (modern, legacy) = (names(modern)?, names(legacy)?);
     let in_legacy = describe_missing(&legacy, &modern).map(OtherEra::Broken);
-    in_legacy.or_else(|| describe_missing(&modern, &legacy).map(OtherEra::HasMoreTools))
+    let in_modern = || describe_missing(&modern, &legacy).map(OtherEra::HasMoreTools);
+    Some(ListDifference {
+        fault: in_legacy.or_else(in_modern)?,
+        modern: identity(&modern),
+        legacy: identity(&legacy),
+    })
 }
 
 fn describe_missing(listed: &BTreeSet<&str>, other: &BTreeSet<&str>) -> Option<String> {

@@ -1,7 +1,8 @@
 //! Records what a finished probe shows about the server's protocol eras.
 
-use model::Era;
+use model::{Era, Report};
 use probe::internal::OtherEra;
+use rpc::internal::v1;
 
 use super::{Cause, Core, FinishedProbe, now};
 
@@ -32,6 +33,16 @@ impl Core {
             && report.outcome.reason().is_none()
         {
             state.add_to(report, &item.spec.template.plan);
+        }
+    }
+
+    /// Marks the record of a successful probe while a difference between the eras is undecided.
+    pub(super) fn attach_era_difference(&self, record: &mut v1::Record, report: &Report) {
+        if let Some(v1::record::Kind::Outcome(outcome)) = &mut record.kind
+            && report.outcome.reason().is_none()
+        {
+            let checks = &self.memory.era_checks;
+            outcome.is_era_difference_undecided = checks.is_undecided(&outcome.monitor_id);
         }
     }
 

@@ -64,7 +64,11 @@ impl EraCheck {
             job.plan.total_timeout = job.plan.total_timeout.min(took + FAILURE_TIMEOUT);
         }
         let found = Box::pin(check_other_era(dialer, &job, survey, took, depth, cancel)).await;
-        let (state, requests) = found.unwrap_or((OtherEra::Unknown, 0));
+        let (mut state, requests) = found.unwrap_or((OtherEra::Unknown, 0));
+        if has_failed && let OtherEra::Differs(difference) = state {
+            // The modern era has failed twice, and the lists only explain that failure.
+            state = difference.fault;
+        }
         if has_failed && matches!(state, OtherEra::Works | OtherEra::HasMoreTools(_)) {
             state.add_to(&mut survey.report, &job.plan);
         }
