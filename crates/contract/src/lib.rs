@@ -41,7 +41,7 @@ pub mod internal {
     };
     pub use crate::tracker::{
         SAMPLE_INTERVAL_MS, behind_since, breaking_since, earlier_breaking_list, is_behind,
-        is_sampled, restart_breaking, sample_of, set_sampled,
+        is_sampled, replaced_since, restart_breaking, sample_of, set_sampled,
     };
 }
 

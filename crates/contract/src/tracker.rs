@@ -15,7 +15,7 @@ use model::contract::{ChangeClass, PinnedBy};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::MAX_SIGHTINGS;
-pub use earlier::{behind_since, is_behind};
+pub use earlier::{behind_since, is_behind, replaced_since};
 pub use pin::{NotPinned, Pinned};
 pub use samples::{SAMPLE_INTERVAL_MS, is_sampled, sample_of, set_sampled};
 pub use versions::Known;

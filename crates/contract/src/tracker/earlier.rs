@@ -12,6 +12,19 @@ const ROLLOUT_MS: u64 = 900_000;
 #[must_use]
 pub fn behind_since(contract: &Standing, group: &Group<'_>) -> Option<u64> {
     let list = group.fingerprint.filter(|_| !group.is_pinned)?;
+    let since = replaced_since(contract, list)?;
+
+    let own = || group.agents.iter().map(|(_, sighting)| *sighting);
+    let has_stayed = own().any(|sighting| sighting.since_ms < since + ROLLOUT_MS);
+    let is_elsewhere = contract.current().any(|(_, other)| {
+        contract.is_pinned(other) && own().all(|sighting| sighting.region != other.region)
+    });
+    (has_stayed && is_elsewhere).then_some(since)
+}
+
+/// Returns when the rollout of the pinned list began, if `list` precedes it.
+#[must_use]
+pub fn replaced_since(contract: &Standing, list: &str) -> Option<u64> {
     let pin = contract.pin()?;
     let first_seen = |list: &str| Some(contract.entry(list)?.first_seen_ms);
 
@@ -22,14 +35,7 @@ pub fn behind_since(contract: &Standing, group: &Group<'_>) -> Option<u64> {
         .history
         .iter()
         .any(|former| former.fingerprint == list);
-    let since = newer.or(was_pinned.then_some(pin.at_ms))?;
-
-    let own = || group.agents.iter().map(|(_, sighting)| *sighting);
-    let has_stayed = own().any(|sighting| sighting.since_ms < since + ROLLOUT_MS);
-    let is_elsewhere = contract.current().any(|(_, other)| {
-        contract.is_pinned(other) && own().all(|sighting| sighting.region != other.region)
-    });
-    (has_stayed && is_elsewhere).then_some(since)
+    newer.or(was_pinned.then_some(pin.at_ms))
 }
 
 /// Returns whether an agent is in a group that is [behind](behind_since).

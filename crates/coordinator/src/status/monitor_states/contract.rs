@@ -1,6 +1,7 @@
 //! Tracks which tool list each agent sees for a monitor, and compares it with the pinned one. The
 //! ledger supplies the sightings. The task in `monitors::contracts` requests and stores the lists.
 
+mod alternation;
 mod queue;
 mod reviews;
 mod uploads;
@@ -21,6 +22,7 @@ use verdict::Ms;
 
 use super::monitors::names_after;
 use super::{MonitorStates, RecordContext, State};
+use alternation::Alternation;
 pub(crate) use queue::ContractQueue;
 pub(crate) use reviews::ReviewCache;
 pub(crate) use uploads::{ReceivedToolList, ToolListSource};
@@ -52,6 +54,8 @@ pub(super) struct Contract {
     last_write: Option<(Ms, u64)>,
     /// Whether there are changes that are not stored yet.
     is_unstored: bool,
+    /// Set while agents have recently seen a list other than the pinned one.
+    alternation: Option<Box<Alternation>>,
 }
 
 /// A summary of a monitor's tools, for metrics.
@@ -81,11 +85,14 @@ impl Contract {
         self.standing.declare(pin, now)
     }
 
-    /// Returns `Some` if an agent sees a tool list other than the pinned one, with the most severe
-    /// class of change if that is known.
+    /// Returns `Some` if an agent sees a tool list other than the pinned one, or keeps returning to
+    /// one. It has the most severe class of change if that is known.
     #[expect(clippy::option_option, reason = "the class can be unknown")]
     pub(super) fn drift(&self) -> Option<Option<model::contract::ChangeClass>> {
-        (self.spec.watch && self.is_drifting()).then(|| self.standing.worst())
+        let present = self.is_drifting().then(|| self.standing.worst());
+        let classes = [present, self.alternating_drift()];
+        let is_drifting = self.spec.watch && classes.iter().any(Option::is_some);
+        is_drifting.then(|| classes.into_iter().flatten().flatten().min())
     }
 
     /// Returns whether there is drift, without reading the agents' sightings.
@@ -132,13 +139,23 @@ impl Contract {
         known.any(|known| known.held_bytes == 0 && known.is_sendable)
     }
 
-    /// Turns an `ok` outcome into `degraded` if the agent sees a tool change whose class is listed
-    /// in the monitor's `degrade_on`, or a list that violates its requirements.
-    pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
+    /// Returns whether the agent sees a tool change whose class is listed in the monitor's
+    /// `degrade_on`, or a list that violates its requirements.
+    fn is_violated(&self, agent: &str) -> bool {
         let is_changed = self.is_drifting()
             && self.standing.is_changed(agent, &self.spec.degrade_on)
             && !is_behind(&self.standing, agent);
-        if outcome == Outcome::Ok && (is_changed || self.is_rejected(agent)) {
+        is_changed || self.is_rejected(agent)
+    }
+
+    /// Turns an `ok` outcome into `degraded` if the agent's tool list violates the contract. While
+    /// the agent's lists alternate, one of them decides for all its probes.
+    pub(super) fn degrade_on_drift(&self, agent: &str, outcome: Outcome) -> Outcome {
+        let is_violated = || {
+            let steady = self.alternating_violation(agent);
+            steady.unwrap_or_else(|| self.is_violated(agent))
+        };
+        if outcome == Outcome::Ok && is_violated() {
             return Outcome::Degraded {
                 checks: vec![CheckId::ContractBaseline],
             };

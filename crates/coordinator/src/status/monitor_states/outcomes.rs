@@ -67,7 +67,7 @@ impl MonitorStates {
         entry.record_calls(&mut state.tool_baselines, context, record, &seen);
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
-        seen.outcome = entry.contract.degrade_on_drift(agent, seen.outcome);
+        let has_new_drift = entry.apply_contract(agent, &mut seen.outcome);
         if seen.outcome.reason().is_none() && entry.has_unchecked_fault(record) {
             seen.outcome = NOT_CHECKED;
         }
@@ -89,6 +89,7 @@ impl MonitorStates {
 
         let published = entry.published.as_ref();
         let is_unchanged = evaluator.evaluations() == evaluations
+            && !has_new_drift
             && record.answerer.is_none()
             && record.widgets.is_none()
             && published.is_none_or(|summary| summary.signals == Signals::of(evaluator))
@@ -187,6 +188,18 @@ impl MonitorEntry {
                 self.evaluator.policy().interval,
             );
         }
+    }
+
+    /// Degrades an outcome if the agent's tool list violates the contract. Returns `true` if the
+    /// monitor's drift has changed.
+    fn apply_contract(&mut self, agent: &str, outcome: &mut Outcome) -> bool {
+        if outcome.reason().is_some() {
+            return false;
+        }
+
+        let has_new_drift = self.contract.handle_success(agent, self.generation);
+        *outcome = self.contract.degrade_on_drift(agent, outcome.clone());
+        has_new_drift
     }
 
     /// Remembers the example of a failed probe. Any other probe frees the expired ones.
