@@ -9,7 +9,8 @@ use api_types::gates::GateRequest;
 use assessment::internal::Downtime;
 use deploy_gate::Ms;
 use deploy_gate::internal::{
-    BaselineReader, History, Observation, PastProbe, Watch, marker_key, update_marker,
+    BaselineReader, BreakingChange, History, Observation, PastProbe, Watch, marker_key,
+    update_marker,
 };
 use model::Outcome;
 use model::monitor::GateSpec;
@@ -102,6 +103,9 @@ impl Mesh {
                     self.now,
                 );
                 watch.handle_self_test(agent, seq);
+                if let Some(version) = &probe.version {
+                    watch.handle_version(agent, seq, version);
+                }
             }
             if self.now >= gives_up_at {
                 watch
@@ -142,16 +146,22 @@ impl Mesh {
             let first = self.probes.partition_point(|probe| probe.started < from);
             let probes = self.probes[first..].iter();
             for probe in probes.take_while(|probe| probe.started < range.end) {
+                let agent = &self.fleet.agents[probe.agent].name;
+                if let Some(lacks_tool) = probe.lacks_tool {
+                    let fingerprint = if lacks_tool { "shorter" } else { "pinned" };
+                    reader.handle_tool_list(agent, probe.started, fingerprint);
+                }
                 reader.handle_probe(PastProbe {
-                    agent: &self.fleet.agents[probe.agent].name,
+                    agent,
                     started: probe.started,
                     outcome: &probe.outcome,
                     took: probe.took,
+                    version: probe.version.as_deref(),
                     widgets: None,
                 });
             }
         }
-        reader.finish(&mut watch);
+        watch.set_baseline(reader.finish());
         watch
     }
 
@@ -163,7 +173,10 @@ impl Mesh {
                 since,
                 lockout: None,
             }),
-            breaking_since: self.breaking_since,
+            breaking_change: self.breaking_since.map(|since| BreakingChange {
+                since,
+                tools: Vec::new(),
+            }),
             ..Observation::default()
         }
     }

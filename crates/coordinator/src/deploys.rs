@@ -4,6 +4,7 @@
 //! is visible only once it is stored. Every method that takes a [`Requester`] enforces its
 //! restriction to monitors.
 
+mod baseline;
 mod comparison;
 mod conditions;
 mod gates;
@@ -19,6 +20,7 @@ mod request;
 mod runner;
 mod start;
 mod stats;
+mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,6 +44,7 @@ use crate::base::clock::unix_ms;
 use crate::base::sync::WriteLock;
 use crate::credentials::Credentials;
 use crate::history::rollups::Rollups;
+use crate::monitors::contracts::Contracts;
 use crate::notifications::Notifier;
 use crate::scheduling::assignment::Assigner;
 use crate::status::reader::StatusReader;
@@ -52,6 +55,16 @@ use runner::RunningGate;
 const RETENTION_MS: u64 = 400 * 86_400_000;
 const RETENTION_INTERVAL: Duration = Duration::from_secs(600);
 
+/// The services from which gates read a monitor's present and past.
+#[derive(Debug)]
+pub(crate) struct Sources {
+    pub(crate) status: StatusReader,
+    pub(crate) rollups: Arc<Rollups>,
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) contracts: Arc<Contracts>,
+    pub(crate) prometheus: Option<Prometheus>,
+}
+
 /// Records deploys and runs gates.
 #[derive(Debug)]
 pub(crate) struct Deploys {
@@ -61,6 +74,7 @@ pub(crate) struct Deploys {
     status: StatusReader,
     rollups: Arc<Rollups>,
     credentials: Arc<Credentials>,
+    contracts: Arc<Contracts>,
     prometheus: Option<Prometheus>,
     deploys: Records<Deploy>,
     gates: Records<Gate>,
@@ -86,10 +100,7 @@ impl Deploys {
         store: DynStore,
         notifier: Arc<Notifier>,
         assigner: Arc<Assigner>,
-        status: StatusReader,
-        rollups: Arc<Rollups>,
-        credentials: Arc<Credentials>,
-        prometheus: Option<Prometheus>,
+        sources: Sources,
     ) -> Result<Self, StoreError> {
         let service = Self {
             deploys: Records::new(store.clone()),
@@ -97,10 +108,11 @@ impl Deploys {
             store,
             notifier,
             assigner,
-            status,
-            rollups,
-            credentials,
-            prometheus,
+            status: sources.status,
+            rollups: sources.rollups,
+            credentials: sources.credentials,
+            contracts: sources.contracts,
+            prometheus: sources.prometheus,
             hook_writes: WriteLock::default(),
             marker_writes: WriteLock::default(),
             gate_writes: WriteLock::default(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
+use crate::excuse::Symptoms;
 use crate::statistics::Count;
 use crate::{Ms, ms};
 
@@ -28,7 +29,7 @@ pub struct Agent {
     pub region: String,
     /// Network provider of the agent.
     pub provider: String,
-    /// The p95 of the agent's successful probes before the deploy. `None` if it has fewer than
+    /// The p95 of the agent's successful probes in the baseline. `None` if it has fewer than
     /// [`MIN_BASELINE_PROBES`](crate::MIN_BASELINE_PROBES).
     pub baseline_p95: Option<Duration>,
 }
@@ -166,11 +167,8 @@ pub(crate) struct Participant {
 
 impl Participant {
     pub(crate) fn new(agent: Agent, spec: &GateSpec) -> Self {
-        let factor = spec.p95_factor.unwrap_or(DEFAULT_P95_FACTOR);
-        let from_baseline = |p95: Duration| p95.mul_f64(factor).max(p95 + MIN_SLOWDOWN);
-        let fixed = spec.max_p95.map(model::Period::duration);
         Self {
-            slow_after: fixed.or_else(|| agent.baseline_p95.map(from_baseline)),
+            slow_after: slow_limit(agent.baseline_p95, spec),
             agent,
             seen: Tally::default(),
             candidate: Candidate::default(),
@@ -208,6 +206,26 @@ impl Participant {
         Some(sample)
     }
 
+    /// Deletes what the probes so far have shown about failures or slowness.
+    pub(crate) fn discard(&mut self, symptoms: Symptoms) {
+        let Candidate { all, spaced, .. } = &mut self.candidate;
+        for tally in [&mut self.seen, all, spaced] {
+            if symptoms.failed {
+                tally.failed = Count::default();
+                tally.refused = 0;
+            }
+            if symptoms.slow {
+                tally.slow = Count::default();
+            }
+        }
+
+        self.queue.retain(|sample| match sample {
+            Sample::ServerError | Sample::NetworkError => !symptoms.failed,
+            Sample::Slow => !symptoms.slow,
+            Sample::Fast | Sample::Untimed => true,
+        });
+    }
+
     pub(crate) fn add_refusal(&mut self) {
         let Candidate { all, spaced, .. } = &mut self.candidate;
         for tally in [&mut self.seen, all, spaced] {
@@ -233,6 +251,14 @@ impl Participant {
         }
         round
     }
+}
+
+/// Returns the duration above which an agent's probe is slow.
+pub(crate) fn slow_limit(baseline_p95: Option<Duration>, spec: &GateSpec) -> Option<Duration> {
+    let factor = spec.p95_factor.unwrap_or(DEFAULT_P95_FACTOR);
+    let from_baseline = |p95: Duration| p95.mul_f64(factor).max(p95 + MIN_SLOWDOWN);
+    let fixed = spec.max_p95.map(model::Period::duration);
+    fixed.or_else(|| baseline_p95.map(from_baseline))
 }
 
 /// Returns whether two of the agents differ in both region and provider.

@@ -29,15 +29,14 @@ impl Gate {
             .rollback
             .worst_region()
             .map_or(0.0, |(_, progress)| progress);
-        let failing = self.rollback.failed(self.is_weak).max(regional);
-        let latency = |support| {
-            test(
-                self.slow(),
-                Shares::SLOW,
-                support,
-                self.rollback.slow(self.is_weak),
-            )
-        };
+        let excused = self.excused();
+        let unless = |is_excused: bool, progress: f64| if is_excused { 0.0 } else { progress };
+        let failing = unless(
+            excused.failed,
+            self.rollback.failed(self.is_weak).max(regional),
+        );
+        let slowing = unless(excused.slow, self.rollback.slow(self.is_weak));
+        let latency = |support| test(self.slow(), Shares::SLOW, support, slowing);
         let is_undecided = matches!(self.decision, Decision::Pending | Decision::Inconclusive);
         GateEvidence {
             warmup_until: Time::from_unix_ms(self.warmup_until),
@@ -75,15 +74,18 @@ impl Gate {
                 format!(" {what} remain {place}.")
             }
         };
-        if self.rollback.failed(self.is_weak) >= 1.0 {
+        let excused = self.excused();
+        if !excused.failed && self.rollback.failed(self.is_weak) >= 1.0 {
             let share = text::share(self.failed(), "failed", acceptable);
             return Some(self.with_failure(format!("{share}.{}", remain("Failures"))));
         }
-        if self.rollback.slow(self.is_weak) >= 1.0 {
+        if !excused.slow && self.rollback.slow(self.is_weak) >= 1.0 {
             let share = text::share(self.slow(), "were slow", Shares::SLOW.acceptable);
             return Some(format!("{share}.{}", remain("Slow probes")));
         }
-        if let Some((region, 1.0..)) = self.rollback.worst_region() {
+        if !excused.failed
+            && let Some((region, 1.0..)) = self.rollback.worst_region()
+        {
             let agents = self.agents.iter().filter(|p| p.agent.region == region);
             let count = agents.map(|p| p.seen.failed).sum();
             let share = text::share(count, &format!("failed in {region}"), acceptable);
@@ -92,7 +94,10 @@ impl Gate {
             )));
         }
         let violated = |name: &str, detail: &str| format!("The rule `{name}` failed: {detail}.");
-        let mut thresholds = self.thresholds.iter();
+        let mut thresholds = self
+            .thresholds
+            .iter()
+            .filter(|threshold| !threshold.tests(excused));
         if let Some(threshold) = thresholds.find(|t| t.state() == ConditionState::Failing) {
             let reason = violated(&threshold.name(), &threshold.detail());
             return Some(if threshold.counts_errors() {

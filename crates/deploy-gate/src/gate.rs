@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::{Agent, Participant, Probe, ProbeResult};
 use crate::conditions::{Condition, External};
+use crate::excuse::Excuse;
 use crate::former_versions::FormerVersions;
 use crate::rollback::RollbackTests;
 use crate::schedule::Schedule;
@@ -34,12 +35,14 @@ pub struct Gate {
     /// Whether the gate decides without independent agents, because the monitor has none.
     #[serde(default)]
     pub(crate) is_weak: bool,
-    /// The share of probes that were refused before the deploy.
+    /// The share of probes that were refused in the baseline.
     #[serde(default)]
     pub(crate) usual_refusals: f64,
-    /// Why the checks of the monitor's widgets do not allow a promotion yet, as a sentence.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) missing_widgets: Option<String>,
+    /// Why the monitor's widgets, tools or eras do not allow a promotion yet, as sentences.
+    #[serde(skip)]
+    pub(crate) doubts: Vec<String>,
+    #[serde(skip)]
+    pub(crate) excuses: Vec<Excuse>,
     /// Which agents to upgrade, if stand-ins have probed during the gate. It is never cleared, because
     /// their successes remain in the statistics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -78,7 +81,8 @@ impl Gate {
             uncounted: 0,
             is_weak: false,
             usual_refusals: 0.0,
-            missing_widgets: None,
+            doubts: Vec::new(),
+            excuses: Vec::new(),
             upgrade_advice: None,
             latest_failure: None,
             rollback: RollbackTests::default(),

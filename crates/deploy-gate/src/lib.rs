@@ -15,6 +15,7 @@
 mod agent;
 mod conditions;
 mod evidence;
+mod excuse;
 mod former_versions;
 mod gate;
 #[doc(hidden)]

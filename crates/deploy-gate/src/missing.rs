@@ -30,6 +30,11 @@ impl Gate {
                 .chain(self.missing_upgrade())
                 .collect();
         }
+        let excuses = || self.excuses.iter().map(|excuse| excuse.sentence.clone());
+        if self.excuses.iter().any(|excuse| excuse.prevents_promotion) {
+            return excuses().collect();
+        }
+
         let mut missing = self
             .missing_witnesses()
             .map_or_else(|| self.shortfalls(), |it| vec![it]);
@@ -51,7 +56,10 @@ impl Gate {
                 missing.push(format!("The rule `{name}` is failing: {detail}."));
             }
         }
-        missing.extend(self.missing_widgets.clone());
+        missing.extend(self.doubts.iter().cloned());
+        if !missing.is_empty() {
+            missing.extend(excuses());
+        }
         missing.extend(self.missing_upgrade());
         let late = self.late_agents(self.observe_until());
         if !late.is_empty() {

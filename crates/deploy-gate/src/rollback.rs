@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::agent::{Agent, Participant, Symptom};
+use crate::excuse::Symptoms;
 use crate::statistics::{Count, EProcess, ROLLBACK_THRESHOLD, Shares};
 
 /// One e-process for each set of agents that omits one region or one provider.
@@ -34,6 +35,18 @@ impl LeaveOneOut {
         self.without_provider
             .entry(provider.to_owned())
             .or_insert(self.all);
+    }
+
+    fn restart(&mut self) {
+        let sets = [
+            &mut self.without_region,
+            &mut self.without_provider,
+            &mut self.without_agent,
+        ];
+        let sets = sets.into_iter().flat_map(BTreeMap::values_mut);
+        for process in sets.chain([&mut self.all]) {
+            *process = EProcess::default();
+        }
     }
 
     fn update(&mut self, round: &[(&Agent, Count)], acceptable: f64, stake: f64) {
@@ -114,6 +127,17 @@ impl RollbackTests {
                 .or_insert(test.all);
             test.locations
                 .insert((agent.region.clone(), agent.provider.clone()));
+        }
+    }
+
+    /// Deletes the evidence for some symptoms.
+    pub(crate) fn restart(&mut self, symptoms: Symptoms) {
+        if symptoms.failed {
+            self.failed.restart();
+            self.regions.values_mut().for_each(LeaveOneOut::restart);
+        }
+        if symptoms.slow {
+            self.slow.restart();
         }
     }
 

@@ -1,6 +1,7 @@
 //! The two sequential tests: an e-process for rollback and Wald's ratio for promotion.
 
 use std::iter::Sum;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +41,12 @@ impl Sum for Count {
             bad: sum.bad + count.bad,
         })
     }
+}
+
+/// Returns the 95th percentile by nearest rank, or `None` without durations.
+pub(crate) fn p95(mut durations: Vec<Duration>) -> Option<Duration> {
+    let rank = (durations.len() * 95).div_ceil(100).checked_sub(1)?;
+    Some(*durations.select_nth_unstable(rank).1)
 }
 
 /// The two shares of bad probes that a test tells apart.

@@ -7,6 +7,7 @@ use model::monitor::ThresholdSpec;
 use serde::{Deserialize, Serialize};
 
 use crate::agent::ProbeResult;
+use crate::excuse::Symptoms;
 use crate::statistics::{Count, Shares};
 use crate::{Ms, ms, text};
 
@@ -19,7 +20,10 @@ pub(crate) struct Threshold {
     spec: ThresholdSpec,
     /// The start of each bucket that has probes, as time since the warm-up.
     buckets: VecDeque<(Ms, Count)>,
-    /// Whether a whole window has passed since the warm-up.
+    /// When the first window began, as time since the warm-up.
+    #[serde(default)]
+    start: Ms,
+    /// Whether a whole window has passed since then.
     is_full: bool,
 }
 
@@ -28,6 +32,7 @@ impl Threshold {
         Self {
             spec,
             buckets: VecDeque::new(),
+            start: 0,
             is_full: false,
         }
     }
@@ -59,9 +64,25 @@ impl Threshold {
         let Some(start) = elapsed.checked_sub(ms(self.spec.window.duration())) else {
             return;
         };
-        self.is_full = true;
+        self.is_full = start >= self.start;
         let width = self.bucket_width();
         self.buckets.retain(|(bucket, _)| bucket + width > start);
+    }
+
+    /// Begins the first window again at `elapsed` after the warm-up.
+    pub(crate) fn restart(&mut self, elapsed: Ms) {
+        *self = Self {
+            start: elapsed,
+            ..Self::new(self.spec)
+        };
+    }
+
+    pub(crate) const fn tests(&self, symptoms: Symptoms) -> bool {
+        if self.counts_errors() {
+            symptoms.failed
+        } else {
+            symptoms.slow
+        }
     }
 
     pub(crate) const fn counts_errors(&self) -> bool {

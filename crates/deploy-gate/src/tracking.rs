@@ -2,6 +2,7 @@
 //! [`Watch`] turns what the coordinator sees into the evidence of one gate.
 
 mod baseline;
+mod handover;
 mod harms;
 mod history;
 mod observation;
@@ -13,10 +14,9 @@ mod staleness;
 mod watch;
 mod widgets;
 
-pub use baseline::{BaselineReader, PastProbe};
+pub use baseline::{Baseline, BaselineReader, PastProbe};
 pub use history::History;
-pub use observation::{AgentState, Interruption, Observation};
-pub use refusals::UsualRefusals;
+pub use observation::{AgentState, BreakingChange, Interruption, Observation};
 pub use requests::{NotRunning, gate_key, marker_key, update_marker};
 pub use staleness::{Present, Repeat};
 pub use watch::Watch;

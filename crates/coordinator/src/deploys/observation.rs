@@ -1,14 +1,10 @@
 //! Reads a monitor's probes and state for the core of its gate.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api_types::failures::IncidentFailure;
 use assessment::internal::is_serving;
-use contract::internal::breaking_since;
-use deploy_gate::internal::{
-    AgentState, BaselineReader, History, Interruption, Observation, PastProbe, Watch,
-};
+use deploy_gate::internal::{AgentState, History, Interruption, Observation, Watch};
 use model::verdict::{Fault, Verdict};
 use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};
@@ -17,7 +13,7 @@ use verdict::Witness;
 use super::Deploys;
 use super::gates::{LONG_HISTORY, SHORT_HISTORY};
 use super::runner::Progress;
-use crate::history::probes::{self, Stored, StoredProbe};
+use crate::history::probes::Stored;
 use crate::status::detail::MonitorDetail;
 
 impl Deploys {
@@ -31,6 +27,7 @@ impl Deploys {
             monitor,
             watch,
             cursor,
+            server_versions,
             ..
         } = progress;
         let clients = self
@@ -40,7 +37,8 @@ impl Deploys {
             .get(monitor.as_str())
             .required_clients;
         if watch.needs_baseline() {
-            self.read_baseline(monitor, watch, &clients).await?;
+            let baseline = self.read_baseline(monitor, watch, &clients).await?;
+            watch.set_baseline(baseline);
         }
         let budgets = &self.assigner.budgets;
         let handle = |record: Stored<'_>| match record {
@@ -51,44 +49,28 @@ impl Deploys {
                 let (agent, took) = (&probe.from.agent, Duration::from_micros(probe.total_us));
                 let outcome = probe.checked_outcome();
                 watch.handle_probe(agent, probe.seq, probe.at_ms, &outcome, took, now_ms);
+                if let Some(version) = server_versions.update(&probe) {
+                    watch.handle_version(agent, probe.seq, version);
+                }
+
+                let has_succeeded = matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. });
+                if has_succeeded {
+                    watch.handle_eras(agent, probe.is_era_difference_undecided);
+                }
                 if let Some((began, report)) = probe.widgets() {
                     watch.handle_widgets(agent, began, &report.requiring(&clients));
-                } else if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
+                } else if has_succeeded {
                     watch.discard_widgets(agent);
                 }
             }
-            Stored::Confirmation(_) => {}
+            Stored::Confirmation(probe) => {
+                server_versions.update(&probe);
+            }
+            Stored::ToolList { .. } => {}
             Stored::SelfTest { agent, of_seq } => watch.handle_self_test(agent, of_seq),
         };
         cursor.read(&self.store, monitor, now_ms, handle).await?;
         budgets.apply_quotas(monitor, now_ms);
-        Ok(())
-    }
-
-    /// Reads the probes with which the gate compares its release.
-    async fn read_baseline(
-        &self,
-        gated: &MonitorId,
-        watch: &mut Watch,
-        clients: &BTreeSet<model::Application>,
-    ) -> Result<(), StoreError> {
-        let monitor = watch.core.spec().baseline.as_ref().unwrap_or(gated);
-        let history = self.history(monitor.as_str(), LONG_HISTORY, &[]).await?;
-        let mut reader = BaselineReader::new(&history, watch);
-        while let Some(range) = reader.next_range() {
-            let add = |probe: StoredProbe<'_>| {
-                let widgets = probe.widgets();
-                reader.handle_probe(PastProbe {
-                    agent: &probe.from.agent,
-                    started: probe.at_ms,
-                    outcome: &probe.outcome,
-                    took: Duration::from_micros(probe.total_us),
-                    widgets: widgets.map(|(began, report)| (began, report.requiring(clients))),
-                });
-            };
-            probes::read(&self.store, monitor, range, add).await?;
-        }
-        reader.finish(watch);
         Ok(())
     }
 
@@ -160,8 +142,9 @@ impl Deploys {
         let latest = detail.failures.first();
         seen.failure =
             latest.map(|example| (example.last_seen(), failure_sentence(&example.failure)));
-        let contract = detail.contract.as_ref();
-        seen.breaking_since = contract.and_then(breaking_since);
+        if let Some(contract) = &detail.contract {
+            seen.breaking_change = self.breaking_change(&progress.watch, contract).await?;
+        }
         Ok(seen)
     }
 

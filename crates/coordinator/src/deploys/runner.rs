@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use store::{StoreError, Transaction};
 use tokio::sync::{Mutex, watch};
 
+use super::baseline::ServerVersions;
 use super::records::{Record as _, Records};
 use super::{Deploys, now_ms};
 use crate::base::table::{Entries, OnCorrupt, Table};
@@ -35,6 +36,9 @@ pub(super) struct Progress {
     #[serde(flatten)]
     pub(super) watch: Watch,
     pub(super) cursor: EvidenceCursor,
+    /// The versions in the records up to the cursor.
+    #[serde(default)]
+    pub(super) server_versions: ServerVersions,
     /// Whether the final state is stored.
     #[serde(skip)]
     pub(super) has_ended: bool,
@@ -49,6 +53,7 @@ impl Progress {
             monitor,
             watch,
             cursor: EvidenceCursor::new(started_ms),
+            server_versions: ServerVersions::default(),
             has_ended: false,
             stored_ms: started_ms,
         }

@@ -43,6 +43,10 @@ pub(crate) struct StoredProbe<'a> {
     pub(crate) phases_us: ByPhase<u64>,
     pub(crate) timing: Option<&'a v1::ProbeTiming>,
     pub(crate) quota: Option<v1::StatedQuota>,
+    /// The server's version, which is empty if it reported none. `None` if it is the same as in the
+    /// agent's previous probe or confirmation.
+    pub(crate) changed_version: Option<&'a str>,
+    pub(crate) is_era_difference_undecided: bool,
     /// Whether a limit kept a tool's result from being checked.
     has_unchecked_tool: bool,
     widgets: Option<&'a v1::WidgetCheck>,
@@ -75,6 +79,12 @@ pub(crate) enum Stored<'a> {
     SelfTest {
         agent: &'a str,
         of_seq: u64,
+    },
+    /// The agent saw a tool list. It reports an unchanged one only once an hour.
+    ToolList {
+        agent: &'a str,
+        at_ms: u64,
+        fingerprint: &'a [u8],
     },
 }
 
@@ -121,13 +131,34 @@ pub(crate) async fn read(
     range: Range<u64>,
     mut visit: impl FnMut(StoredProbe<'_>) + Send,
 ) -> Result<(), StoreError> {
+    let visit = only_probes(range.clone(), &mut visit);
+    read_records(store, monitor, range, visit).await
+}
+
+/// Visits the records of a monitor from `range`, and those that were stored in the same hours.
+pub(crate) async fn read_records(
+    store: &DynStore,
+    monitor: &MonitorId,
+    range: Range<u64>,
+    visit: impl FnMut(Stored<'_>) + Send,
+) -> Result<(), StoreError> {
     let until_ms = range.end.saturating_add(UPLOAD_DELAY_MS);
     let mut cursor = EvidenceCursor::new(range.start);
-    let visit = |record: Stored<'_>| match record {
-        Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
-        Stored::Probe(_) | Stored::Confirmation(_) | Stored::SelfTest { .. } => {}
-    };
     cursor.read(store, monitor, until_ms, visit).await
+}
+
+/// Returns a visitor of records that passes on the probes that started in `range`.
+fn only_probes(
+    range: Range<u64>,
+    mut visit: impl FnMut(StoredProbe<'_>) + Send,
+) -> impl FnMut(Stored<'_>) + Send {
+    move |record| {
+        if let Stored::Probe(probe) = record
+            && range.contains(&probe.at_ms)
+        {
+            visit(probe);
+        }
+    }
 }
 
 /// Like [`read`], for a caller that a page waits for. It seeks to the range, skips late uploads and
@@ -138,10 +169,7 @@ pub(crate) async fn read_prompt(
     range: Range<u64>,
     mut visit: impl FnMut(StoredProbe<'_>) + Send,
 ) -> Result<(), StoreError> {
-    let mut visit = |record: Stored<'_>| match record {
-        Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
-        Stored::Probe(_) | Stored::Confirmation(_) | Stored::SelfTest { .. } => {}
-    };
+    let mut visit = only_probes(range.clone(), &mut visit);
     let (mut after, mut records) = (None, 0);
     while records < MAX_PROMPT_RECORDS {
         let page = store.lane_evidence_since(monitor.shard(), range.start, after, PAGE_SIZE);
@@ -170,10 +198,7 @@ pub(crate) async fn read_newest(
     budget: usize,
     mut visit: impl FnMut(StoredProbe<'_>) + Send,
 ) -> Result<u64, StoreError> {
-    let mut visit = |record: Stored<'_>| match record {
-        Stored::Probe(probe) if range.contains(&probe.at_ms) => visit(probe),
-        Stored::Probe(_) | Stored::Confirmation(_) | Stored::SelfTest { .. } => {}
-    };
+    let mut visit = only_probes(range.clone(), &mut visit);
     let last = EvidenceKey::hour_of(range.end.saturating_add(UPLOAD_DELAY_MS));
     let mut records = 0;
     for hour in (EvidenceKey::hour_of(range.start)..=last).rev() {
@@ -238,6 +263,11 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
                 phases_us: phase_times(probe),
                 timing: probe.timing.as_ref(),
                 quota: probe.quota,
+                changed_version: probe
+                    .answerer
+                    .as_ref()
+                    .map(|server| server.server_version.as_str()),
+                is_era_difference_undecided: probe.is_era_difference_undecided,
                 has_unchecked_tool: !probe.unchecked_tools.is_empty(),
                 widgets: probe.widgets.as_ref(),
             }));
@@ -247,6 +277,15 @@ fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) 
             visit(Stored::SelfTest {
                 agent: &from.agent,
                 of_seq: test.of_seq,
+            });
+        } else if let Some(Kind::SurfaceSeen(list)) = &record.kind
+            && list.monitor_id == monitor
+            && let Some(at_ms) = by_age(from, &record.other_boot_id, list.seen_at_us)
+        {
+            visit(Stored::ToolList {
+                agent: &from.agent,
+                at_ms,
+                fingerprint: &list.fingerprint,
             });
         }
     }

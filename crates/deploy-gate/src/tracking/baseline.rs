@@ -1,101 +1,109 @@
-//! Chooses the probes with which a gate compares its release.
+//! What a gate compares its release with: the probes of the last accepted release.
+//!
+//! `tenures` decides which releases were accepted, `plan` turns them into periods, and `reader` asks
+//! the caller for their probes. The versions in those probes can shorten a period (`samples`).
 
-use std::collections::BTreeMap;
-use std::ops::{Range, RangeInclusive};
+mod plan;
+mod reader;
+mod replaced;
+mod samples;
+mod tenures;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_types::gate_evidence::Decision;
-use model::Outcome;
-use model::internal::WidgetReport;
+use model::CheckId;
+use serde::{Deserialize, Serialize};
 
-use super::{History, UsualRefusals, Watch, unix_ms};
+pub use reader::BaselineReader;
+use replaced::Replaced;
+pub use samples::PastProbe;
+pub(super) use samples::{Sample, Samples};
+
+use super::harms::usual_harms;
+use super::refusals::usual_refusals;
+use super::widgets::UsualWidgets;
+use crate::statistics::p95;
 use crate::{MIN_BASELINE_PROBES, Ms};
 
-/// Length of the baseline before a deploy.
-const BASELINE_LENGTH: Ms = 3 * 3_600_000;
-
-/// A scheduled probe from before a gate.
-#[derive(Debug)]
-pub struct PastProbe<'a> {
-    /// Name of the agent.
-    pub agent: &'a str,
-    /// When the probe started.
-    pub started: Ms,
-    /// The result.
-    pub outcome: &'a Outcome,
-    /// The duration.
-    pub took: Duration,
-    /// When the agent's latest check of the widgets began, and its report.
-    pub widgets: Option<(Ms, WidgetReport)>,
+/// The result of a [`BaselineReader`].
+#[derive(Debug, Clone, Default)]
+pub struct Baseline {
+    pub(super) usual: Usual,
+    pub(super) tools: AcceptedTools,
+    pub(super) replaced: Option<Replaced>,
+    /// Whether the latest gate of the same release did not promote it.
+    pub(super) is_retry: bool,
 }
 
-/// Collects a gate's baseline. Pass it the probes of each [`Self::next_range`].
-#[derive(Debug)]
-pub struct BaselineReader {
-    unread: Vec<Range<Ms>>,
-    timed_from: Ms,
-    /// The times of the gates that rolled back. Their many probes would raise the p95.
-    skipped: Vec<RangeInclusive<Ms>>,
-    refusals: UsualRefusals,
-    durations: BTreeMap<String, Vec<Duration>>,
-}
-
-impl BaselineReader {
-    /// Starts the baseline of `watch` from the monitor with this history.
+impl Baseline {
+    /// Takes the usual probes from another monitor's baseline. The tools stay those of this one.
     #[must_use]
-    pub fn new(history: &History, watch: &Watch) -> Self {
-        let gates = history.gates.iter();
-        let skipped = gates
-            .filter(|gate| gate.decision == Decision::Rollback)
-            .filter_map(|gate| Some(unix_ms(gate.started_at)..=unix_ms(gate.decided_at?)));
-
-        let refusals = UsualRefusals::new(history);
-        let recent = watch.deployed_ms.saturating_sub(BASELINE_LENGTH)..watch.deployed_ms;
-        let end = refusals.baseline_end(watch.deployed_ms);
-        let earlier = end.saturating_sub(BASELINE_LENGTH)..end.min(recent.start);
-        let mut unread = vec![recent.clone(), earlier];
-        unread.retain(|range| !range.is_empty());
-
+    pub fn with_probes_of(self, other: Self) -> Self {
         Self {
-            unread,
-            timed_from: recent.start,
-            skipped: skipped.collect(),
-            refusals,
-            durations: BTreeMap::new(),
+            usual: other.usual,
+            ..self
         }
     }
+}
 
-    /// Returns the next time whose probes the baseline needs.
-    pub fn next_range(&mut self) -> Option<Range<Ms>> {
-        self.unread.pop()
-    }
+/// The tools of the accepted release.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct AcceptedTools {
+    /// When the release stopped serving.
+    pub(super) until: Ms,
+    /// The fingerprints of the lists that the agents saw last.
+    pub(super) lists: BTreeSet<String>,
+}
 
-    /// Records a probe. Pass each agent's probes in order.
-    pub fn handle_probe(&mut self, probe: PastProbe<'_>) {
-        self.refusals.add(probe.agent, probe.started, probe.outcome);
-        if let Some((began, report)) = probe.widgets {
-            self.refusals.add_widgets(probe.started, began, &report);
+/// How probes usually end.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Usual {
+    /// The p95 of each agent that has enough successes.
+    pub(super) p95s: BTreeMap<String, Duration>,
+    /// The share of refused probes.
+    pub(super) refusals: f64,
+    /// The checks that already showed a harm.
+    pub(super) harms: BTreeSet<CheckId>,
+    pub(super) widgets: UsualWidgets,
+}
+
+impl Usual {
+    /// The first of the `periods` is the baseline. The others only make up for missing probes.
+    pub(super) fn of(periods: &[&Samples]) -> Self {
+        let Some((newest, earlier)) = periods.split_first() else {
+            return Self::default();
+        };
+
+        let mut successes = newest.successes();
+        for (agent, durations) in earlier.iter().flat_map(|samples| samples.successes()) {
+            let known = successes.entry(agent).or_default();
+            let missing = (0..)
+                .take_while(|added| !has_enough(known.len() + added))
+                .count();
+            known.extend(durations.into_iter().rev().take(missing));
         }
+        successes.retain(|_, durations| has_enough(durations.len()));
+        let p95s = successes.into_iter();
 
-        let mut skipped = self.skipped.iter();
-        if matches!(probe.outcome, Outcome::Ok | Outcome::Degraded { .. })
-            && probe.started >= self.timed_from
-            && !skipped.any(|period| period.contains(&probe.started))
-        {
-            let durations = self.durations.entry(probe.agent.to_owned()).or_default();
-            durations.push(probe.took);
-        }
-    }
-
-    /// Passes the baseline to its gate.
-    pub fn finish(self, watch: &mut Watch) {
-        let mut p95s = BTreeMap::new();
-        for (agent, mut durations) in self.durations {
-            if durations.len() as u64 >= MIN_BASELINE_PROBES {
-                durations.sort_unstable();
-                p95s.insert(agent, durations[(durations.len() * 95).div_ceil(100) - 1]);
+        let mut widgets = UsualWidgets::default();
+        for probe in &newest.probes {
+            if let Some((began, report)) = &probe.widgets {
+                widgets.add(probe.started, *began, report);
             }
         }
-        watch.set_baseline(p95s, &self.refusals);
+
+        Self {
+            p95s: p95s
+                .filter_map(|(agent, durations)| Some((agent.to_owned(), p95(durations)?)))
+                .collect(),
+            refusals: usual_refusals(periods.iter().map(|samples| &samples.probes[..])),
+            harms: usual_harms(&newest.probes),
+            widgets,
+        }
     }
+}
+
+const fn has_enough(probes: usize) -> bool {
+    probes as u64 >= MIN_BASELINE_PROBES
 }

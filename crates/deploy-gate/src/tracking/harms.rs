@@ -1,10 +1,28 @@
-//! Counts a successful probe as failed if it shows a harm that the server did not have before the deploy.
+//! Counts a successful probe as failed if it shows a harm that the server did not have in the baseline.
 
 use std::collections::BTreeSet;
 
 use assessment::internal::Harm;
 use model::{CheckId, Outcome};
 use serde::{Deserialize, Serialize};
+
+use super::baseline::Sample;
+
+/// The minutes that show whether a check already failed. A rollout can precede its marker by a few.
+const USUAL_MINUTES: usize = 10;
+
+/// Returns the checks that showed a harm in most of the latest probes, which are in the order of time.
+pub(super) fn usual_harms(probes: &[Sample]) -> BTreeSet<CheckId> {
+    let minutes = probes.chunk_by(|one, next| one.started / 60_000 == next.started / 60_000);
+    let latest = Vec::from_iter(minutes.rev().take(USUAL_MINUTES).flatten());
+
+    let mut checks = BTreeSet::from_iter(latest.iter().flat_map(|probe| &probe.harms).copied());
+    checks.retain(|check| {
+        let failed = latest.iter().filter(|probe| probe.harms.contains(check));
+        2 * failed.count() > latest.len()
+    });
+    checks
+}
 
 /// Returns the failed checks of a successful probe that show a harm.
 pub(super) fn harmful_checks(outcome: &Outcome) -> impl Iterator<Item = CheckId> {
@@ -21,7 +39,7 @@ pub(super) fn harmful_checks(outcome: &Outcome) -> impl Iterator<Item = CheckId>
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Harms {
-    /// The checks that already failed before the deploy.
+    /// The checks that already failed in the baseline.
     pub(super) usual: BTreeSet<CheckId>,
     /// The other checks that have failed, and in how many probes.
     new: BTreeSet<CheckId>,

@@ -47,6 +47,15 @@ pub enum Interruption {
     Maintenance,
 }
 
+/// A breaking difference between the server's tools and the monitor's contract.
+#[derive(Debug, Clone, Default)]
+pub struct BreakingChange {
+    /// Since when agents have seen it.
+    pub since: Ms,
+    /// The names of the tools that it affects, as far as they are known.
+    pub tools: Vec<String>,
+}
+
 /// The state of a monitor at one time.
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
@@ -60,8 +69,9 @@ pub struct Observation {
     pub interruption: Option<Interruption>,
     /// The outage or the lockout that the monitor's assessment shows.
     pub downtime: Option<Downtime>,
-    /// Since when the tool list has had a breaking change.
-    pub breaking_since: Option<Ms>,
+    /// The breaking change of the tool list, unless the monitor ignores it or
+    /// [the accepted lists](super::Watch::accepted_tool_lists) have it too.
+    pub breaking_change: Option<BreakingChange>,
     /// The latest failure of a probe, with its start.
     pub failure: Option<(Ms, String)>,
     /// Whether the agents check the monitor's widgets.

@@ -48,6 +48,9 @@ pub(super) struct QueuedProbe {
     pub(super) read_ms: Ms,
     pub(super) result: QueuedResult,
     pub(super) is_self_tested: bool,
+    /// The version that the server reported to this probe, if the caller knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) version: Option<String>,
 }
 
 impl QueuedProbe {

@@ -1,3 +1,4 @@
 mod evidence;
 mod releases;
 mod restore;
+mod series;

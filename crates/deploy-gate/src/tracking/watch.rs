@@ -1,7 +1,10 @@
 //! Follows one running gate: which probes are its evidence, when they have arrived, and what ends it.
 
 mod deploy;
+mod excuses;
 mod monitor;
+mod probes;
+mod tools;
 mod uploads;
 
 use std::collections::BTreeMap;
@@ -10,19 +13,19 @@ use std::time::Duration;
 use api_types::Time;
 use api_types::gate_evidence::Decision;
 use assessment::internal::names;
-use model::Outcome;
-use model::internal::WidgetReport;
+use model::internal::{WidgetReport, WidgetState};
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
+use super::baseline::Baseline;
+use super::handover::{Fault, Predecessor};
 use super::harms::Harms;
 use super::history::History;
 use super::observation::{AgentState, Observation};
-use super::queue::{QueuedProbe, QueuedResult, take_ready};
-use super::refusals::UsualRefusals;
+use super::queue::QueuedProbe;
 use super::unix_ms;
 use super::widgets::WidgetChecks;
-use crate::{Agent, Gate, Ms, Probe};
+use crate::{Gate, Ms};
 
 /// A longer time between two ticks means that the coordinator stood still.
 const MAX_TICK_GAP: Ms = 15_000;
@@ -36,10 +39,19 @@ pub struct Watch {
     pub core: Gate,
     /// When the deploy happened, or else when the gate started.
     pub deployed_ms: Ms,
-    /// The p95 of each agent before the deploy. `None` until it has been read.
+    /// The p95 of each agent in the baseline. `None` until it has been read.
     baseline: Option<BTreeMap<String, Duration>>,
     /// Whether the gate has seen the contract without a breaking change.
     was_compatible: bool,
+    #[serde(default)]
+    tools: tools::Tools,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    predecessor: Option<Predecessor>,
+    #[serde(default)]
+    repair: excuses::Repair,
+    /// Whether the latest gate of the same release did not promote it.
+    #[serde(default)]
+    is_retry: bool,
     /// Whether harms are ignored. Only releases up to 0.4.0 set it, for a server that had one before the deploy.
     #[serde(default, alias = "had_broken_era")]
     had_partial_fault: bool,
@@ -98,6 +110,10 @@ impl Watch {
             deployed_ms,
             baseline: None,
             was_compatible: false,
+            tools: tools::Tools::default(),
+            predecessor: None,
+            repair: excuses::Repair::default(),
+            is_retry: false,
             had_partial_fault: false,
             harms: Harms::default(),
             widgets: WidgetChecks::default(),
@@ -125,12 +141,19 @@ impl Watch {
         self.baseline.is_none()
     }
 
-    /// Sets each agent's p95 and the refusals before the deploy.
-    pub fn set_baseline(&mut self, p95s: BTreeMap<String, Duration>, refusals: &UsualRefusals) {
-        self.baseline = Some(p95s);
-        self.core.usual_refusals = refusals.share();
-        self.harms.usual = refusals.harmful_checks();
-        self.widgets.set_baseline(&refusals.widgets);
+    /// Sets what the release is compared with.
+    pub fn set_baseline(&mut self, baseline: Baseline) {
+        let Baseline {
+            usual, replaced, ..
+        } = baseline;
+        self.predecessor = replaced.and_then(|replaced| replaced.judge(&usual, self.core.spec()));
+        self.is_retry = baseline.is_retry;
+        self.tools.accepted = Some(baseline.tools);
+
+        self.baseline = Some(usual.p95s);
+        self.core.usual_refusals = usual.refusals;
+        self.harms.usual = usual.harms;
+        self.widgets.set_baseline(&usual.widgets);
     }
 
     /// Returns whether [`Self::tick`] needs the marker with this ID and time.
@@ -144,43 +167,20 @@ impl Watch {
         self.known_marker.map_or_else(is_later, |known| id > known)
     }
 
-    /// Queues a scheduled probe that was read at `now`. Pass each agent's probes in order.
-    pub fn handle_probe(
-        &mut self,
-        agent: &str,
-        seq: u64,
-        started: Ms,
-        outcome: &Outcome,
-        took: Duration,
-        now: Ms,
-    ) {
-        if started >= unix_ms(self.gate.started_at)
-            && let Some(result) = QueuedResult::of(outcome, took)
-        {
-            // The probe has just succeeded, which proves the agent's network as a self-test would.
-            let is_counted = !self.awaits_deploy && started >= self.core.warmup_until;
-            let is_broken = is_counted && !self.had_partial_fault && self.harms.add(outcome);
-            self.queue.push(QueuedProbe {
-                agent: agent.to_owned(),
-                seq,
-                started_ms: started,
-                read_ms: now,
-                result: if is_broken {
-                    QueuedResult::ServerError
-                } else {
-                    result
-                },
-                is_self_tested: is_broken,
-            });
-        }
-    }
-
     /// Records an agent's check of the widgets, which began at `began`. Set the baseline first.
     pub fn handle_widgets(&mut self, agent: &str, began: Ms, report: &WidgetReport) {
         self.widgets.update_former(began, report);
 
         let is_watched = self.core.armed_until.is_none_or(|until| began <= until);
-        if !self.awaits_deploy && began >= self.core.warmup_until && is_watched {
+        let is_excused = self.predecessor.as_ref().is_some_and(|predecessor| {
+            predecessor.has(Fault::Widgets)
+                && predecessor.owns(&report.server_version)
+                && report
+                    .items
+                    .iter()
+                    .any(|widget| widget.state == WidgetState::Broken)
+        });
+        if !self.awaits_deploy && began >= self.core.warmup_until && is_watched && !is_excused {
             self.widgets.add(agent, began, report);
         }
     }
@@ -188,14 +188,6 @@ impl Watch {
     /// Discards an agent's check of the widgets, because its latest successful probe has no report.
     pub fn discard_widgets(&mut self, agent: &str) {
         self.widgets.remove(agent);
-    }
-
-    /// Reports that an agent has run the self-test for its failed probe `seq`.
-    pub fn handle_self_test(&mut self, agent: &str, seq: u64) {
-        let mut newest_first = self.queue.iter_mut().rev();
-        if let Some(probe) = newest_first.find(|it| it.seq == seq && it.agent == agent) {
-            probe.is_self_tested = true;
-        }
     }
 
     /// Reports that evidence could not arrive until `now`, as after a restart. The gate decides
@@ -226,6 +218,12 @@ impl Watch {
             let is_backlog = self.gap_end.take().is_some();
             self.count_probes(seen, is_backlog, now);
             self.observe_monitor(seen, now);
+            self.observe_repair(seen, now);
+            self.update_excuses(now);
+
+            self.core.doubts.clear();
+            self.observe_tools(seen, now);
+            self.observe_eras(seen);
             self.observe_widgets(seen, now);
             self.observe_schedule(seen, now);
             self.observe_unheard_agents(seen, now);
@@ -263,69 +261,6 @@ impl Watch {
     fn included<'a>(&self, seen: &'a Observation) -> Vec<&'a AgentState> {
         let is_included = |it: &&AgentState| !self.gate.excluded_agents.contains(&it.name);
         seen.agents.iter().filter(is_included).collect()
-    }
-
-    /// Adds the agents that report and may vote, and notes the versions that they see.
-    fn add_agents(&mut self, seen: &Observation) {
-        for state in self.included(seen) {
-            let name = &state.name;
-            let newest = self.queue.iter().rfind(|probe| probe.agent == *name);
-            if state.may_vote
-                && (state.is_connected || newest.is_some())
-                && !self.core.has_agent(name)
-            {
-                let baseline = self.baseline.as_ref();
-                let baseline_p95 = baseline.and_then(|p95s| p95s.get(name).copied());
-                self.core.add_agent(Agent {
-                    baseline_p95,
-                    ..state.agent()
-                });
-            }
-            // Only the latest probe has a version. Those before it may have seen the old release.
-            if let Some((version, probe)) = state.server_version.as_ref().zip(newest)
-                && self
-                    .versions
-                    .get(name)
-                    .is_none_or(|(known, _)| known != version)
-            {
-                self.versions
-                    .insert(name.clone(), (version.clone(), probe.started_ms));
-            }
-        }
-    }
-
-    /// Counts the probes that wait for no self-test. A backlog is replayed in the rounds in which
-    /// it was probed, so that it decides as it would have without the gap.
-    fn count_probes(&mut self, seen: &Observation, is_backlog: bool, now: Ms) {
-        for (queued, result) in take_ready(&mut self.queue, now) {
-            let (agent, started) = (&queued.agent, queued.started_ms);
-            if self.core.armed_until.is_some_and(|until| started > until) {
-                continue;
-            }
-            if is_backlog {
-                self.core.replay(started.min(now), now);
-            }
-            let version = self
-                .versions
-                .get(agent)
-                .filter(|(_, since)| started >= *since);
-            let version = version.map(|(version, _)| version.as_str());
-            let may_vote = seen
-                .agents
-                .iter()
-                .any(|it| it.name == *agent && it.may_vote);
-            let at = if is_backlog { started } else { now };
-            self.core.record(
-                agent,
-                Probe {
-                    started,
-                    result,
-                    version,
-                },
-                may_vote,
-                at,
-            );
-        }
     }
 
     /// Copies the core's decision and evidence to the gate.

@@ -1,6 +1,5 @@
 //! Records deploy markers and runs gates, as `deploys::{markers, start, runner}` do.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::Time;
@@ -9,8 +8,8 @@ use api_types::gate_evidence::Decision;
 use api_types::gates::GateRequest;
 use assessment::internal::{Downtime, excluded_agents};
 use deploy_gate::internal::{
-    AgentState, History, Interruption, Observation, UsualRefusals, Watch, gate_key, marker_key,
-    update_marker,
+    AgentState, BaselineReader, History, Interruption, Observation, PastProbe, Watch, gate_key,
+    marker_key, update_marker,
 };
 use incident::internal::Known;
 use model::Period;
@@ -182,14 +181,21 @@ impl Gates {
         gate.excluded_agents = excluded_agents(verdicts.transitions(index), deployed_ms);
         let seen = observe(truth, verdicts, index, deployed_ms, now);
         let mut watch = Watch::start(gate, deployed_ms, request.rules(), &self.history, &seen);
-        let mut refusals = UsualRefusals::new(&self.history);
-        for (agent, seen) in verdicts
-            .evidence(index)
-            .filter(|it| it.1.began < deployed_ms)
-        {
-            refusals.add(agent, seen.began, &seen.outcome);
+        let mut reader = BaselineReader::new(&self.history, &watch);
+        while reader.next_range().is_some() {
+            for (agent, seen) in verdicts.evidence(index) {
+                reader.handle_probe(PastProbe {
+                    agent,
+                    started: seen.began,
+                    outcome: &seen.outcome,
+                    // The histories judge no release by its latency.
+                    took: Duration::from_secs(3600),
+                    version: None,
+                    widgets: None,
+                });
+            }
         }
-        watch.set_baseline(BTreeMap::new(), &refusals);
+        watch.set_baseline(reader.finish());
         self.history.gates.push(watch.gate.clone());
         self.running.push(watch);
         self.history.gates.last().map(answer)

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 
 use super::Parts;
 use crate::base::tasks::TaskGroup;
-use crate::deploys::{Deploys, Prometheus};
+use crate::deploys::{Deploys, Prometheus, Sources};
 use crate::notifications::Notifier;
 use crate::state::AppState;
 
@@ -34,10 +34,13 @@ pub(super) async fn build(
         parts.store.clone(),
         Arc::clone(notifier),
         Arc::clone(&parts.scheduling.assigner),
-        parts.monitors.status.clone(),
-        Arc::clone(&parts.evidence.rollups),
-        Arc::clone(&parts.monitors.credentials),
-        prometheus,
+        Sources {
+            status: parts.monitors.status.clone(),
+            rollups: Arc::clone(&parts.evidence.rollups),
+            credentials: Arc::clone(&parts.monitors.credentials),
+            contracts: Arc::clone(&parts.monitors.contracts),
+            prometheus,
+        },
     );
     Ok(Arc::new(
         deploys.await.context("loading deploys and gates")?,

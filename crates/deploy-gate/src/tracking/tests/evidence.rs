@@ -4,18 +4,19 @@ mod assessment;
 mod rollouts;
 mod widgets;
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use api_types::Time;
 use api_types::gate_evidence::Decision::{Inconclusive, Pending, Promote, Rollback};
 use api_types::gates::Gate;
+use model::internal::WidgetReport;
 use model::{Failure, Outcome, Phase, Reason, Step};
 use serde_json::{Value, json};
 
 use crate::Ms;
-use crate::tracking::{AgentState, History, Observation, UsualRefusals, Watch};
+use crate::tracking::baseline::{Samples, Usual};
+use crate::tracking::{AgentState, Baseline, History, Observation, PastProbe, Watch};
 
 /// Agents are named `REGION/PROVIDER/NUMBER`.
 pub(super) const PAIR: &[&str] = &["eu/a/1", "us/b/1"];
@@ -39,7 +40,7 @@ pub(super) fn observation(agents: &[&str]) -> Observation {
     }
 }
 
-fn when(is_bad: bool, reason: Reason) -> Outcome {
+pub(super) fn when(is_bad: bool, reason: Reason) -> Outcome {
     if is_bad {
         Outcome::of_failure(Failure {
             phase: Phase::Connect,
@@ -53,6 +54,30 @@ fn when(is_bad: bool, reason: Reason) -> Outcome {
 
 fn fails(is_bad: bool) -> Outcome {
     when(is_bad, Reason::TcpRefused)
+}
+
+/// Returns a baseline of these probes, each with its agent and its start.
+fn baseline_of<'a>(
+    probes: impl IntoIterator<Item = (&'a str, Ms, Outcome, Option<WidgetReport>)>,
+) -> Baseline {
+    let mut samples = Samples::default();
+    for (agent, started, outcome, report) in probes {
+        samples.add(PastProbe {
+            agent,
+            started,
+            outcome: &outcome,
+            took: Duration::ZERO,
+            version: None,
+            widgets: report.map(|report| (started, report)),
+        });
+    }
+
+    let mut usual = Usual::of(&[&samples]);
+    usual.p95s.clear();
+    Baseline {
+        usual,
+        ..Baseline::default()
+    }
 }
 
 /// A gate with a probe every second. Times are in seconds.
@@ -211,21 +236,10 @@ fn more_refusals_than_before_prevent_a_promotion_and_do_not_roll_back() {
         AuthRequired,
         BudgetExceeded,
     ] {
-        // The probes before the deploy, and whether they ran during a release that was not promoted.
-        for (before, was_gated, decision) in [
-            (0, false, Inconclusive),
-            (10, false, Inconclusive),
-            (100, true, Inconclusive),
-            (100, false, Promote),
-        ] {
-            let gates = was_gated.then(|| Gate::new(1, "docs", Time::from_unix_ms(0)));
-            let mut usual = UsualRefusals::new(&History {
-                gates: gates.into_iter().collect(),
-                deploys: Vec::new(),
-            });
-            (0..before).for_each(|n| usual.add("eu", n, &when(n % 2 == 0, reason)));
+        for (before, decision) in [(0, Inconclusive), (10, Inconclusive), (100, Promote)] {
+            let probes = (0..before).map(|at| ("eu", at, when(at % 2 == 0, reason), None));
             let mut run = Run::lenient(PAIR);
-            run.watch.set_baseline(BTreeMap::new(), &usual);
+            run.watch.set_baseline(baseline_of(probes));
             let gate = run.run(PAIR, 0..70, |_, at| when(at % 2 == 0, reason));
             assert_eq!(gate.decision, decision, "{reason:?} {before}: {}", gate.why);
             assert!(gate.why.contains("were refused"), "{}", gate.why);

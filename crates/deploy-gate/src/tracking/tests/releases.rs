@@ -9,14 +9,12 @@ use serde_json::{Value, json};
 
 use super::evidence::{PAIR, observation};
 use crate::Ms;
-use crate::tracking::{
-    History, NotRunning, UsualRefusals, Watch, gate_key, marker_key, unix_ms, update_marker,
-};
+use crate::tracking::{History, NotRunning, Watch, gate_key, marker_key, unix_ms, update_marker};
 
 /// The records of one monitor. Each request takes 10 s.
 pub(super) struct Log {
     pub(super) history: History,
-    now: Ms,
+    pub(super) now: Ms,
 }
 
 impl Log {
@@ -318,16 +316,4 @@ fn gate_that_expects_another_version_does_not_adopt_a_judged_marker() {
     let gate = log.ask(json!({ "expect_version": "2" })).unwrap();
     assert_eq!((gate.deploy, gate.version.as_deref()), (None, Some("2")));
     assert_eq!(gate.last_promoted_version.as_deref(), Some("1"));
-}
-
-#[test]
-fn baseline_of_refusals_precedes_undecided_releases_for_a_day() {
-    let mut log = Log::new();
-    log.release("1", Inconclusive);
-    let first = unix_ms(log.history.deploys[0].at);
-    log.release("2", Rollback);
-    let usual = UsualRefusals::new(&log.history);
-    assert_eq!(usual.baseline_end(log.now + 3_600_000), first);
-    let later = log.now + 2 * 86_400_000;
-    assert_eq!(usual.baseline_end(later), later);
 }

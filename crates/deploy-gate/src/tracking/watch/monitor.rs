@@ -4,37 +4,33 @@ use api_types::gate_evidence::Decision;
 use assessment::internal::{DEPARTURE_TIMEOUT, Downtime};
 
 use super::Watch;
+use crate::tracking::handover::Fault;
 use crate::tracking::widgets::Finding;
 use crate::tracking::{AgentState, Interruption, Observation, set_fleet, unix_ms};
 use crate::{Ms, ms};
 
 /// How long the verdict can still be `maintenance` after a pipeline has ended it to start a gate.
 const MAINTENANCE_LAG: Ms = 15_000;
-/// How long after the warm-up an outage from before the deploy may continue, because the release may be its fix.
-const REPAIR_TIME: Ms = 60_000;
 
 impl Watch {
     /// Rolls back if the gate's own probes agree. A verdict alone can still rest on those of the former release.
-    fn observe_downtime(&mut self, downtime: &Downtime, now: Ms) {
-        let core = &mut self.core;
+    fn observe_downtime(&mut self, seen: &Observation, downtime: &Downtime, now: Ms) {
         if let Some(reason) = &downtime.lockout {
-            return core.handle_lockout(reason, now);
+            return self.core.handle_lockout(reason, now);
         }
-        if core.failed().bad > 0 {
-            core.handle_outage(downtime.since, now);
-            let is_due =
-                downtime.since >= self.deployed_ms || now >= core.warmup_until + REPAIR_TIME;
-            if is_due && core.is_unserved() {
-                core.decide(
-                    Decision::Rollback,
-                    "An outage has outlasted the warm-up.".to_owned(),
-                    now,
-                );
-            }
+        let is_excused = self.awaits_repair(seen, now) || self.excuses(Fault::Errors, now);
+        if is_excused || self.core.failed().bad == 0 {
+            return;
+        }
+
+        self.core.handle_outage(downtime.since, now);
+        if self.core.is_unserved() {
+            let reason = "An outage has outlasted the warm-up.".to_owned();
+            self.core.decide(Decision::Rollback, reason, now);
         }
     }
 
-    /// Reports an outage, a lockout, breaking drift, or anything that ends the observation.
+    /// Reports an outage, a lockout, or anything that ends the observation.
     pub(super) fn observe_monitor(&mut self, seen: &Observation, now: Ms) {
         let interruption = match seen.interruption {
             Some(Interruption::Deleted) => Some("The monitor was deleted."),
@@ -56,20 +52,12 @@ impl Watch {
         let armed_until = self.core.armed_until;
         let is_watched = |since: &Ms| armed_until.is_none_or(|until| *since <= until);
         if let Some(downtime) = seen.downtime.as_ref().filter(|it| is_watched(&it.since)) {
-            self.observe_downtime(downtime, now);
-        }
-        match seen.breaking_since.filter(is_watched) {
-            None => self.was_compatible = true,
-            Some(since) if self.was_compatible || since >= self.deployed_ms => {
-                self.core.handle_breaking_drift(now);
-            }
-            Some(_) => {}
+            self.observe_downtime(seen, downtime, now);
         }
     }
 
     /// Rolls back if the deploy has broken a widget, and delays a promotion until the widgets are checked.
     pub(super) fn observe_widgets(&mut self, seen: &Observation, now: Ms) {
-        self.core.missing_widgets = None;
         if !seen.checks_widgets {
             return;
         }
@@ -84,9 +72,14 @@ impl Watch {
             })
         };
         match self.widgets.assess(&voters, is_of_release) {
+            Finding::Broken(_) if self.excuses(Fault::Widgets, now) => {
+                self.core
+                    .doubts
+                    .push("A widget is still broken.".to_owned());
+            }
             Finding::Broken(reason) => self.core.decide(Decision::Rollback, reason, now),
             Finding::Missing(sentence) if self.core.decision() == Decision::Pending => {
-                self.core.missing_widgets = Some(sentence)
+                self.core.doubts.push(sentence);
             }
             Finding::Missing(_) | Finding::Passed => {}
         }

@@ -11,13 +11,9 @@ fn with_defaults() -> Run {
 }
 
 fn set_baseline(run: &mut Run, probes: Ms, outcome: impl Fn(&str, Ms) -> Outcome) {
-    let mut usual = UsualRefusals::default();
-    for at in 0..probes {
-        for agent in PAIR {
-            usual.add(agent, at, &outcome(agent, at));
-        }
-    }
-    run.watch.set_baseline(BTreeMap::new(), &usual);
+    let rounds = (0..probes).flat_map(|at| PAIR.iter().map(move |agent| (*agent, at)));
+    let probes = rounds.map(|(agent, at)| (agent, at, outcome(agent, at), None));
+    run.watch.set_baseline(baseline_of(probes));
 }
 
 #[test]
@@ -194,4 +190,42 @@ fn the_former_release_does_not_promote_a_deploy_that_failed() {
         run.run(PAIR, 0..150, |_, _| Outcome::Ok).decision,
         Inconclusive
     );
+}
+
+#[test]
+fn era_was_broken_if_it_failed_for_longer_than_a_rollout() {
+    let broken = Outcome::Degraded {
+        checks: vec![CheckId::EraAnswered],
+    };
+    for (minutes, expected) in [(2, false), (6, true)] {
+        let baseline = baseline_of((0..180).map(|minute| {
+            let outcome = if minute + minutes < 180 {
+                Outcome::Ok
+            } else {
+                broken.clone()
+            };
+            ("eu", minute * 60_000, outcome, None)
+        }));
+        assert_eq!(
+            baseline.usual.harms.contains(&CheckId::EraAnswered),
+            expected
+        );
+    }
+}
+
+#[test]
+fn undecided_difference_between_the_eras_delays_a_promotion() {
+    let mut run = Run::lenient(PAIR);
+    run.watch.handle_eras(PAIR[0], true);
+    run.restart(0);
+    let gate = run.run(PAIR, 0..50, |_, _| Outcome::Ok);
+    assert_eq!(gate.decision, Pending);
+    assert!(
+        gate.why.contains("eras list different tools"),
+        "{}",
+        gate.why
+    );
+
+    run.watch.handle_eras(PAIR[0], false);
+    assert_eq!(run.run(PAIR, 50..51, |_, _| Outcome::Ok).decision, Promote);
 }

@@ -32,9 +32,12 @@ fn gate_needs_fresh_checks_of_most_agents_and_excuses_old_faults() {
     ] {
         let mut run = Run::lenient(PAIR);
         run.seen.checks_widgets = true;
-        let mut usual = UsualRefusals::default();
-        usual.add_widgets(0, 0, &report("ui://map/1", before));
-        run.watch.set_baseline(BTreeMap::new(), &usual);
+        run.watch.set_baseline(baseline_of([(
+            "eu",
+            0,
+            Outcome::Ok,
+            Some(report("ui://map/1", before)),
+        )]));
         run.run(PAIR, 0..5, |_, _| Outcome::Ok);
         for (agent, state) in PAIR.iter().zip(after) {
             run.watch
@@ -52,11 +55,10 @@ fn repaired_widget_is_not_excused_but_only_the_expected_version_is_blamed() {
         let mut run = Run::lenient(ONE);
         run.seen.checks_widgets = true;
         run.watch.gate.expect_version = expected.map(str::to_owned);
-        let mut usual = UsualRefusals::default();
-        for (at, state) in [(0, "broken"), (60_000, "broken"), (120_000, "ok")] {
-            usual.add_widgets(at, at, &report("ui://map", state));
-        }
-        run.watch.set_baseline(BTreeMap::new(), &usual);
+        let states = [(0, "broken"), (60_000, "broken"), (120_000, "ok")];
+        let probes =
+            states.map(|(at, state)| ("eu", at, Outcome::Ok, Some(report("ui://map", state))));
+        run.watch.set_baseline(baseline_of(probes));
         run.watch
             .handle_widgets(ONE[0], 500, &report("ui://map", "broken"));
         assert_eq!(run.run(ONE, 0..5, |_, _| Outcome::Ok).decision, decision);
@@ -67,9 +69,12 @@ fn repaired_widget_is_not_excused_but_only_the_expected_version_is_blamed() {
 fn decide(during_rollout: Option<&WidgetReport>, after: &WidgetReport) -> Decision {
     let mut run = Run::lenient(ONE);
     run.seen.checks_widgets = true;
-    let mut usual = UsualRefusals::default();
-    usual.add_widgets(0, 0, &release("1", "ok"));
-    run.watch.set_baseline(BTreeMap::new(), &usual);
+    run.watch.set_baseline(baseline_of([(
+        "eu",
+        0,
+        Outcome::Ok,
+        Some(release("1", "ok")),
+    )]));
     if let Some(report) = during_rollout {
         run.watch.handle_widgets(ONE[0], 1, report);
     }

@@ -1,0 +1,177 @@
+//! Decides from a monitor's markers and gates which periods can be a gate's baseline.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use api_types::gate_evidence::Decision;
+use assessment::internal::MAX_DEPLOY_DURATION;
+
+use super::tenures::{ACCEPTED_AFTER, Attempt, Tenures, is_promoted_by_hand};
+use crate::former_versions::without_prefix;
+use crate::tracking::{History, Watch, unix_ms};
+use crate::{Ms, ms};
+
+/// Maximum number of accepted releases that are read to find enough probes.
+const MAX_PERIODS: usize = 12;
+
+/// The time in which an accepted release served.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Period {
+    /// The time of each attempt after its warm-up, oldest first.
+    pub(super) spans: Vec<Range<Ms>>,
+    pub(super) end: Ms,
+    /// The names of the release, and those that only later releases have.
+    pub(super) names: BTreeSet<String>,
+    pub(super) later_names: BTreeSet<String>,
+    /// When the release began to replace one that was not accepted.
+    pub(super) replaced_rejected_at: Option<Ms>,
+}
+
+impl Period {
+    /// Returns the time before a deploy, except for that of the gates that rolled back.
+    pub(super) fn before(deployed: Ms, history: &History) -> Self {
+        let gates = history.gates.iter();
+        let mut skipped: Vec<Range<Ms>> = gates
+            .filter(|gate| gate.decision == Decision::Rollback)
+            .filter_map(|gate| Some(unix_ms(gate.started_at)..unix_ms(gate.decided_at?) + 1))
+            .collect();
+        skipped.sort_by_key(|span| span.start);
+
+        let mut spans = Vec::new();
+        let mut start = 0;
+        for span in skipped {
+            spans.push(start..span.start.min(deployed));
+            start = start.max(span.end);
+        }
+        spans.push(start..deployed);
+        spans.retain(|span| !span.is_empty());
+        Self {
+            spans,
+            end: deployed,
+            ..Self::default()
+        }
+    }
+}
+
+/// What the markers and gates show about the time before a gate.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Plan {
+    /// The accepted releases, in the order in which the baseline uses them.
+    pub(super) periods: Vec<Period>,
+    pub(super) deployed: Ms,
+    /// When the first attempt of the gate's release began.
+    pub(super) own_start: Ms,
+    pub(super) own_names: BTreeSet<String>,
+    /// The names of the releases before the gate's own, with the end of each.
+    pub(super) earlier_names: Vec<(Ms, BTreeSet<String>)>,
+    /// Whether the gate's release restores an earlier one.
+    pub(super) is_return: bool,
+    /// Whether the latest gate of the same release did not promote it.
+    pub(super) is_retry: bool,
+}
+
+impl Plan {
+    pub(super) fn new(history: &History, watch: &Watch) -> Self {
+        let tenures = Tenures::before(&watch.gate, history);
+        let own = tenures.0.len() - 1;
+        let own_tenure = &tenures.0[own];
+        let mut own_names = own_tenure.names();
+        let expected = watch.gate.expect_version.as_deref();
+        own_names.extend(expected.map(|version| without_prefix(version).to_owned()));
+
+        let planner = Planner {
+            withdrawn: tenures.withdrawn(),
+            tenures: &tenures,
+            own_names: &own_names,
+            deployed: watch.deployed_ms,
+            warmup: ms(watch.core.spec().effective_warmup()),
+        };
+        // A release that returns is compared with its own earlier time first.
+        let mut order = Vec::from_iter((0..=own).rev());
+        order.sort_by_key(|index| !tenures.0[*index].is_same_release(own_tenure));
+        let periods = order.into_iter().filter_map(|index| planner.period(index));
+
+        let earlier = tenures.0[..own].iter();
+        Self {
+            periods: periods.take(MAX_PERIODS).collect(),
+            deployed: watch.deployed_ms,
+            own_start: own_tenure.start().min(watch.deployed_ms),
+            earlier_names: earlier
+                .map(|tenure| (tenure.end(), tenure.names()))
+                .collect(),
+            is_return: tenures.is_return(own),
+            is_retry: own_tenure
+                .latest_gate()
+                .is_some_and(|gate| gate.decision != Decision::Promote),
+            own_names,
+        }
+    }
+}
+
+struct Planner<'a> {
+    tenures: &'a Tenures<'a>,
+    withdrawn: Vec<bool>,
+    own_names: &'a BTreeSet<String>,
+    deployed: Ms,
+    /// The warm-up of a release that had no gate.
+    warmup: Ms,
+}
+
+impl Planner<'_> {
+    /// Returns the period of the tenure at `index`, unless it is not accepted.
+    fn period(&self, index: usize) -> Option<Period> {
+        let tenure = &self.tenures.0[index];
+        let spans = self.accepted_spans(index);
+        let end = spans.last()?.end;
+
+        let names = tenure.names();
+        let next = self.tenures.0.get(index + 1);
+        let mut later_names = next.map(|next| next.names()).unwrap_or_default();
+        later_names.extend(self.own_names.iter().cloned());
+        later_names.retain(|name| !names.contains(name));
+
+        let follows_rejected = index > 0 && self.accepted_spans(index - 1).is_empty();
+        Some(Period {
+            spans,
+            end,
+            names,
+            later_names,
+            replaced_rejected_at: follows_rejected.then(|| tenure.start()),
+        })
+    }
+
+    fn accepted_spans(&self, index: usize) -> Vec<Range<Ms>> {
+        let tenure = &self.tenures.0[index];
+        let is_own = index == self.tenures.0.len() - 1;
+        // A person who promotes a release also accepts it for its next gate.
+        let is_promoted_by_hand = tenure.latest_gate().is_some_and(is_promoted_by_hand);
+        let (is_approved, until) = match (is_own, is_promoted_by_hand) {
+            (true, true) => (true, tenure.end()),
+            (true, false) => (false, self.deployed),
+            (false, _) => (self.tenures.is_approved(index), self.deployed),
+        };
+        // A name such as `latest` can stand for many builds, so each attempt counts by itself.
+        let has_served_a_day = tenure.end().min(until) >= tenure.start() + ACCEPTED_AFTER;
+
+        let attempts = tenure.attempts.iter().filter(|attempt| {
+            !self.withdrawn[index]
+                && (is_approved || has_served_a_day && attempt.is_accepted_alone())
+        });
+        let spans = attempts.map(|attempt| self.settled_at(index, attempt)..attempt.end.min(until));
+        spans
+            .filter(|span| index == 0 || !span.is_empty())
+            .collect()
+    }
+
+    /// Returns the end of an attempt's warm-up.
+    fn settled_at(&self, index: usize, attempt: &Attempt<'_>) -> Ms {
+        let gates = attempt.gates.iter();
+        match gates.map(|gate| unix_ms(gate.evidence.warmup_until)).min() {
+            Some(warmup_until) => warmup_until.max(attempt.start),
+            None if index == 0 => 0,
+            // Nothing records when a rollback has finished, and its release has an earlier period.
+            None if self.tenures.is_return(index) => attempt.start + MAX_DEPLOY_DURATION,
+            None => attempt.start + self.warmup,
+        }
+    }
+}

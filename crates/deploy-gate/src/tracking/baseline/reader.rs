@@ -1,0 +1,218 @@
+//! Asks for the probes of one period after another, until a baseline has enough.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::plan::{Period, Plan};
+use super::replaced::Replaced;
+use super::samples::{BASELINE_LENGTH, ListSighting, PastProbe, Samples};
+use super::{AcceptedTools, Baseline, Usual, has_enough};
+use crate::Ms;
+use crate::tracking::{History, Watch};
+
+/// An agent repeats an unchanged version or tool list only this often, so each read begins earlier.
+const REPEAT_INTERVAL: Ms = 3_600_000;
+
+/// What the latest range was requested for.
+#[derive(Debug, Clone, Copy)]
+enum Stage {
+    Start,
+    /// The period with this index.
+    Period(usize),
+    /// The time from the end of the baseline, which is this, to the deploy.
+    Gap(Ms),
+    Done,
+}
+
+/// Collects a gate's baseline. Pass it the records of each [`Self::next_range`], and then finish it.
+#[derive(Debug)]
+pub struct BaselineReader {
+    plan: Plan,
+    /// Whether the periods are the time of one release each.
+    follows_releases: bool,
+    stage: Stage,
+    reading: Samples,
+    /// The periods that have probes, in the order of their use.
+    found: Vec<(Period, Samples)>,
+    /// The first period that shows the accepted tools. It need not have probes.
+    tools: Option<AcceptedTools>,
+    replaced: Option<Replaced>,
+}
+
+impl BaselineReader {
+    /// Starts the baseline of `watch`. `history` is that of its monitor.
+    #[must_use]
+    pub fn new(history: &History, watch: &Watch) -> Self {
+        Self::of_plan(Plan::new(history, watch), true)
+    }
+
+    /// Starts a baseline from the hours before a deploy, for the rule that names another monitor.
+    #[must_use]
+    pub fn of_other_monitor(history: &History, deployed: Ms) -> Self {
+        let plan = Plan {
+            periods: vec![Period::before(deployed, history)],
+            ..Plan::default()
+        };
+        Self::of_plan(plan, false)
+    }
+
+    fn of_plan(plan: Plan, follows_releases: bool) -> Self {
+        Self {
+            plan,
+            follows_releases,
+            stage: Stage::Start,
+            reading: Samples::default(),
+            found: Vec::new(),
+            tools: None,
+            replaced: None,
+        }
+    }
+
+    /// Records a probe of the current range.
+    pub fn handle_probe(&mut self, probe: PastProbe<'_>) {
+        self.reading.add(probe);
+    }
+
+    /// Records that an agent saw the tool list with this fingerprint.
+    pub fn handle_tool_list(&mut self, agent: &str, at: Ms, fingerprint: &str) {
+        self.reading.lists.push(ListSighting {
+            agent: agent.to_owned(),
+            at,
+            fingerprint: fingerprint.to_owned(),
+        });
+    }
+
+    /// Ends the current range, and returns the next time whose records the baseline needs.
+    pub fn next_range(&mut self) -> Option<Range<Ms>> {
+        let samples = std::mem::take(&mut self.reading);
+        self.stage = match self.stage {
+            Stage::Start => self.period_or_gap(0),
+            Stage::Period(index) => {
+                if self.add_period(index, samples) {
+                    self.gap()
+                } else {
+                    self.period_or_gap(index + 1)
+                }
+            }
+            Stage::Gap(from) => {
+                self.add_gap(from, samples);
+                Stage::Done
+            }
+            Stage::Done => Stage::Done,
+        };
+
+        let (start, end) = match self.stage {
+            Stage::Period(index) => {
+                let period = &self.plan.periods[index];
+                (
+                    period.spans.first().map_or(period.end, |span| span.start),
+                    period.end,
+                )
+            }
+            Stage::Gap(from) => (from, self.plan.deployed),
+            Stage::Start | Stage::Done => return None,
+        };
+        let start = start.max(end.saturating_sub(BASELINE_LENGTH));
+        Some(start.saturating_sub(REPEAT_INTERVAL)..end)
+    }
+
+    /// Returns the baseline.
+    #[must_use]
+    pub fn finish(self) -> Baseline {
+        Baseline {
+            usual: Usual::of(&Vec::from_iter(
+                self.found.iter().map(|(_, samples)| samples),
+            )),
+            tools: self.tools.unwrap_or_default(),
+            replaced: self.replaced,
+            is_retry: self.plan.is_retry,
+        }
+    }
+
+    fn period_or_gap(&self, index: usize) -> Stage {
+        if index < self.plan.periods.len() {
+            Stage::Period(index)
+        } else {
+            self.gap()
+        }
+    }
+
+    fn gap(&self) -> Stage {
+        let from = self.found.first().map_or(0, |(period, _)| period.end);
+        if from < self.plan.deployed {
+            Stage::Gap(from)
+        } else {
+            Stage::Done
+        }
+    }
+
+    /// Returns whether each of the period's agents now has enough probes.
+    fn add_period(&mut self, index: usize, mut samples: Samples) -> bool {
+        let period = self.plan.periods[index].clone();
+        samples.keep_spans(&period.spans, period.end);
+        let had_probes = !samples.probes.is_empty();
+        if self.follows_releases {
+            samples.keep_own_version(&period);
+        }
+        samples.keep_last_hours();
+
+        let is_of_other_release = had_probes && samples.probes.is_empty();
+        if self.tools.is_none() && !is_of_other_release {
+            self.tools = Some(samples.tools());
+        }
+        if samples.probes.is_empty() {
+            return false;
+        }
+
+        let successes = samples.successes().into_iter();
+        let mut counts =
+            BTreeMap::from_iter(successes.map(|(agent, all)| (agent.to_owned(), all.len())));
+        for (agent, durations) in self.found.iter().flat_map(|(_, later)| later.successes()) {
+            if let Some(count) = counts.get_mut(agent) {
+                *count += durations.len();
+            }
+        }
+        self.found.push((period, samples));
+        counts.into_values().all(has_enough)
+    }
+
+    /// Finds out what has answered since the baseline.
+    fn add_gap(&mut self, from: Ms, mut samples: Samples) {
+        let deployed = self.plan.deployed;
+        samples.keep_spans(std::slice::from_ref(&(from..deployed)), deployed);
+
+        if let Some((period, accepted)) = self.found.first()
+            && let Some(restored) = restored(accepted, &samples)
+        {
+            samples
+                .probes
+                .retain(|probe| probe.started >= restored.until);
+            samples
+                .lists
+                .retain(|sighting| sighting.at >= restored.until);
+            self.tools = Some(restored.tools());
+            self.found.insert(0, (period.clone(), restored));
+        }
+
+        let accepted = self.found.first().map(|(_, accepted)| accepted);
+        self.replaced = Replaced::find(&self.plan, from, accepted, samples);
+    }
+}
+
+/// Returns the probes since the `accepted` version has returned without a marker. They are closer
+/// to the gate's time of day than those from before the release that was rolled back.
+fn restored(accepted: &Samples, gap: &Samples) -> Option<Samples> {
+    let versions = accepted.versions();
+    let runs = gap.runs();
+    let after_another = runs
+        .iter()
+        .skip_while(|run| versions.contains(&run.version));
+    let returned = after_another.filter(|run| versions.contains(&run.version));
+    let longest = returned.max_by_key(|run| run.probes.len())?;
+
+    let mut restored = gap.clone();
+    restored.keep(longest.probes.clone());
+    restored.keep_last_hours();
+    let most = restored.successes().values().map(Vec::len).max();
+    most.is_some_and(has_enough).then_some(restored)
+}
