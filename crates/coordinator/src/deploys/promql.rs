@@ -245,14 +245,29 @@ fn compare(condition: &PromqlSpec, samples: &[Sample]) -> (ConditionState, Strin
             (_, Some(max)) => format!("above the maximum of {max}"),
             (None, None) => continue,
         };
-        let detail = format!("{value} is {bound}{}", sample.series());
+        let is_outside = |rounded: f64| {
+            below.is_some_and(|min| rounded < min) || above.is_some_and(|max| rounded > max)
+        };
+        let detail = format!(
+            "{} is {bound}{}",
+            rounded(value, is_outside),
+            sample.series()
+        );
         return (ConditionState::Failing, detail);
     }
     if let Some(sample) = samples.iter().find(|sample| !sample.number().is_finite()) {
         let detail = format!("the query returned no finite number{}", sample.series());
         return (ConditionState::NoData, detail);
     }
-    let values = || samples.iter().map(Sample::number);
+    let is_inside = |rounded: f64| {
+        condition.min.is_none_or(|min| rounded >= min)
+            && condition.max.is_none_or(|max| rounded <= max)
+    };
+    let values = || {
+        samples
+            .iter()
+            .map(|sample| rounded(sample.number(), is_inside))
+    };
     let detail = match (values().reduce(f64::min), values().reduce(f64::max)) {
         (Some(only), _) if samples.len() == 1 => format!("the value is {only}"),
         (Some(low), Some(high)) => format!("{} values from {low} to {high}", samples.len()),
@@ -262,6 +277,14 @@ fn compare(condition: &PromqlSpec, samples: &[Sample]) -> (ConditionState, Strin
         }
     };
     (ConditionState::Passing, detail)
+}
+
+/// Rounds to three significant digits, or to as many more as keep the value on its side of a bound.
+fn rounded(value: f64, is_on_same_side: impl Fn(f64) -> bool) -> f64 {
+    let mut candidates = (2..17).filter_map(|decimals| format!("{value:.decimals$e}").parse().ok());
+    candidates
+        .find(|rounded| is_on_same_side(*rounded))
+        .unwrap_or(value)
 }
 
 #[cfg(test)]
@@ -275,6 +298,23 @@ mod tests {
         let sample = |value| json!({ "metric": { "pod": "a" }, "value": [1.5, value] });
         let result: Vec<Value> = values.iter().map(sample).collect();
         json!({ "status": "success", "data": { "resultType": "vector", "result": result } })
+    }
+
+    #[test]
+    fn values_are_rounded_without_crossing_a_bound() {
+        let condition = json!({ "name": "a", "query": "up", "max": 0.05 });
+        let condition = serde_json::from_value(condition).unwrap();
+        for (value, expected) in [
+            ("0.7749999999999999", "0.775 is above"),
+            ("0.050001234", "0.050001 is above"),
+            ("+Inf", "inf is above"),
+            ("0.0123456", "the value is 0.0123"),
+        ] {
+            let body = vector(&[value]).to_string();
+            let samples = parse(200.try_into().unwrap(), body.as_bytes(), &[]).unwrap();
+            let (_, detail) = compare(&condition, &samples);
+            assert!(detail.starts_with(expected), "{detail}");
+        }
     }
 
     fn state(status: u16, body: &Value) -> ConditionState {
