@@ -3,6 +3,7 @@
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use crate::gate_detail::GateFindings;
 use crate::phases::RegionPhases;
 
 /// A field that a schema of the API has in addition to those of its Rust type.
@@ -60,8 +61,23 @@ impl AddedField {
         is_required: true,
         description: "Where the probes of `latency` spent their time.",
     };
+    /// What a gate saw. [`GateDetail`](crate::internal::GateDetail) writes it.
+    pub const FINDINGS: Self = Self {
+        schemas: &["Gate"],
+        name: "findings",
+        value: SchemaGenerator::subschema_for::<GateFindings>,
+        is_required: false,
+        description: "The versions that answered, the baseline's release and the latency. Absent \
+            while nothing is known, and in webhooks and the responses of hooks.",
+    };
     /// All added fields.
-    pub const ALL: [Self; 4] = [Self::PLACE, Self::P90, Self::P95, Self::PHASES];
+    pub const ALL: [Self; 5] = [
+        Self::PLACE,
+        Self::P90,
+        Self::P95,
+        Self::PHASES,
+        Self::FINDINGS,
+    ];
 
     /// Sets the field in `object`. Does nothing if there is no value, or if `object` is null.
     pub fn set(self, object: &mut Value, value: Option<impl Into<Value>>) {

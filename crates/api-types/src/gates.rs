@@ -136,7 +136,8 @@ pub struct Gate {
     /// The version under test.
     pub version: Option<String>,
     /// The most recent other version that a gate of this monitor promoted, and that no later gate or
-    /// deploy marker shows to be bad: the version to restore after a rollback.
+    /// deploy marker shows to be bad: the version to restore after a rollback. A version that never
+    /// answered is skipped if the server's version follows the deploys.
     pub last_promoted_version: Option<String>,
     /// The version that the server must report before the gate promotes.
     pub expect_version: Option<String>,

@@ -39,6 +39,7 @@ pub mod deploys;
 pub mod egress;
 pub mod evidence;
 pub mod failures;
+mod gate_detail;
 pub mod gate_evidence;
 pub mod gates;
 pub mod gitops;
@@ -104,6 +105,9 @@ pub mod internal {
     pub use crate::csv::csv_text;
     pub use crate::delay::{Delay, added_delay, main_delay};
     pub use crate::dependents::Dependents;
+    pub use crate::gate_detail::{
+        GateBaseline, GateDetail, GateDetailList, GateFindings, GateLatency, GateVersion,
+    };
     pub use crate::host_fault::HostFault;
     pub use crate::installer::{AgentNetwork, Installer, PEER_HINT};
     pub use crate::legacy::{

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::deploys::Deploy;
-use api_types::gates::Gate;
+use api_types::internal::GateDetail;
 use parking_lot::Mutex;
 use store::{DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::Notify;
@@ -77,7 +77,7 @@ pub(crate) struct Deploys {
     contracts: Arc<Contracts>,
     prometheus: Option<Prometheus>,
     deploys: Records<Deploy>,
-    gates: Records<Gate>,
+    gates: Records<GateDetail>,
     /// Serialises the hooks, which choose a marker and then write it. Take it before the others.
     hook_writes: WriteLock,
     marker_writes: WriteLock,

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use api_types::internal::GateLatency;
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
 use crate::excuse::Symptoms;
-use crate::statistics::Count;
+use crate::statistics::{Count, p95};
 use crate::{Ms, ms};
 
 /// Default for `p95_factor`.
@@ -16,6 +17,8 @@ const DEFAULT_P95_FACTOR: f64 = 1.3;
 const MIN_SLOWDOWN: Duration = Duration::from_millis(20);
 /// Maximum number of an agent's probes that wait for a round. Older ones are dropped.
 const MAX_QUEUED: usize = 4;
+/// Number of an agent's latest durations from which its p95 is reported.
+const MAX_DURATIONS: usize = 256;
 /// Number of an agent's probes that a rollback test skips after a bad one. Trouble on one network
 /// path comes in bursts, which would otherwise count as independent evidence.
 const SKIP_AFTER_BAD: u8 = 2;
@@ -160,6 +163,9 @@ pub(crate) struct Participant {
     /// Whether the latest probe was not counted.
     #[serde(default)]
     pub(crate) is_uncounted: bool,
+    /// The durations of the latest successes.
+    #[serde(default)]
+    durations: VecDeque<Ms>,
     queue: VecDeque<Sample>,
     /// Number of probes still to skip, by [`Symptom`].
     skips: [u8; 3],
@@ -176,6 +182,7 @@ impl Participant {
             last_success: None,
             heard_until: None,
             is_uncounted: false,
+            durations: VecDeque::new(),
             queue: VecDeque::new(),
             skips: [0; 3],
         }
@@ -199,11 +206,27 @@ impl Participant {
         };
         self.counted_at = Some(started.saturating_add(self.last_success.unwrap_or(0)));
         self.seen.add(sample);
+        self.durations.extend(self.last_success);
+        if self.durations.len() > MAX_DURATIONS {
+            self.durations.pop_front();
+        }
         if self.queue.len() == MAX_QUEUED {
             self.queue.pop_front();
         }
         self.queue.push_back(sample);
         Some(sample)
+    }
+
+    /// Returns the measurement and its limit, if the agent has both.
+    pub(crate) fn latency(&self) -> Option<GateLatency> {
+        let durations = self.durations.iter().copied().map(Duration::from_millis);
+        Some(GateLatency {
+            agent: self.agent.name.clone(),
+            region: self.agent.region.clone(),
+            limit_ms: ms(self.slow_after?),
+            p95_ms: ms(p95(durations.collect())?),
+            baseline_p95_ms: self.agent.baseline_p95.map(ms),
+        })
     }
 
     /// Deletes what the probes so far have shown about failures or slowness.
@@ -219,6 +242,9 @@ impl Participant {
             }
         }
 
+        if symptoms.slow {
+            self.durations.clear();
+        }
         self.queue.retain(|sample| match sample {
             Sample::ServerError | Sample::NetworkError => !symptoms.failed,
             Sample::Slow => !symptoms.slow,

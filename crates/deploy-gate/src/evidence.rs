@@ -113,6 +113,17 @@ impl Gate {
         Some(violated(&condition.name, &condition.detail))
     }
 
+    /// Returns whether a test or a fixed limit finds the release too slow.
+    pub(crate) fn is_too_slow(&self) -> bool {
+        let mut limits = self
+            .thresholds
+            .iter()
+            .filter(|threshold| !threshold.counts_errors());
+        !self.excused().slow
+            && (self.rollback.slow(self.is_weak) >= 1.0
+                || limits.any(|threshold| threshold.state() == ConditionState::Failing))
+    }
+
     /// Adds the latest failure to the reason for a rollback.
     pub(crate) fn with_failure(&self, reason: String) -> String {
         match &self.latest_failure {

@@ -185,11 +185,11 @@ impl Gate {
         }
     }
 
-    /// Reports that the tool list has a breaking change that it did not have before the deploy.
+    /// Reports that the tool list has a breaking change that the baseline did not have.
     /// Repeat the call while that holds, because it is ignored during the warm-up.
     pub fn handle_breaking_drift(&mut self, now: Ms) {
         if now >= self.warmup_until {
-            let reason = "The tool list has a breaking change since the deploy.";
+            let reason = "The tool list has a breaking change.";
             self.decide(Decision::Rollback, reason.to_owned(), now);
         }
     }

@@ -2,6 +2,7 @@
 //! [`Watch`] turns what the coordinator sees into the evidence of one gate.
 
 mod baseline;
+mod findings;
 mod handover;
 mod harms;
 mod history;

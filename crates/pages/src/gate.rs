@@ -2,6 +2,7 @@
 
 use api_types::gate_evidence::{ConditionState, Decision, ShareTest};
 use api_types::gates::Gate;
+use api_types::internal::GateFindings;
 use askama::Template;
 
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, ratio};
@@ -25,12 +26,24 @@ states! {
 /// `GET /ui/gates/{id}`. Its form posts `decision` (`promote` or `rollback`) and `reason` to
 /// `/ui/gates/{id}/override`, and needs the `respond` scope.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "gate.html")]
+#[template(ext = "html", source = "{{ crate::released::gate(self)?|safe }}")]
 pub struct GatePage<'a> {
     /// The session.
     pub frame: Frame<'a>,
     /// The gate.
     pub gate: &'a Gate,
+}
+
+/// A [`GatePage`] with what the gate saw.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "gate.html")]
+pub struct GateView<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The gate.
+    pub gate: &'a Gate,
+    /// Its findings.
+    pub findings: &'a GateFindings,
 }
 
 /// Where a test stands between promotion and rollback.
@@ -64,7 +77,7 @@ impl Meter<'_> {
     }
 }
 
-impl GatePage<'_> {
+impl GateView<'_> {
     fn meters(&self) -> impl Iterator<Item = Meter<'_>> {
         let evidence = &self.gate.evidence;
         let errors = Meter {

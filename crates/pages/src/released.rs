@@ -4,16 +4,18 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::{FailedProbe, StatusDetail};
+use api_types::internal::{FailedProbe, GateFindings, StatusDetail};
 use api_types::status::Status;
 use askama::Template as _;
 use model::internal::read_summary;
 
 use crate::internal::{
-    IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView, MonitorView, OverviewRow,
-    OverviewView, Period, SloView,
+    GateView, IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView, MonitorView,
+    OverviewRow, OverviewView, Period, SloView,
 };
-use crate::{IncidentPage, IncidentsPage, LoginPage, MeshPage, MonitorPage, OverviewPage, SloPage};
+use crate::{
+    GatePage, IncidentPage, IncidentsPage, LoginPage, MeshPage, MonitorPage, OverviewPage, SloPage,
+};
 
 /// Reads a released status as the response of an older coordinator, which lacks the same fields.
 pub(crate) fn status(status: &Status) -> askama::Result<StatusDetail> {
@@ -39,6 +41,15 @@ pub(crate) fn failed_probe(summary: &str) -> Option<FailedProbe> {
         http_status,
         finding: finding.to_owned(),
     })
+}
+
+pub(crate) fn gate(page: &GatePage<'_>) -> askama::Result<String> {
+    let view = GateView {
+        frame: page.frame,
+        gate: page.gate,
+        findings: &GateFindings::default(),
+    };
+    view.render()
 }
 
 pub(crate) fn monitor(page: &MonitorPage<'_>) -> askama::Result<String> {

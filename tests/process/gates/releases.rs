@@ -103,6 +103,43 @@ async fn withdrawn_version_is_not_restored(rig: &Rig, api: &Api) {
     assert_eq!(gate["last_promoted_version"], "1");
 }
 
+async fn promotion_of_mixed_traffic_is_not_repeated(rig: &Rig, api: &Api) {
+    let server = target(rig, "shifted").await;
+    let args = "shifted --version 2 --revision a --for 6s";
+    let alternate = async {
+        for version in ["1", "2"].into_iter().cycle() {
+            server.script(|script| script.version = version.to_owned());
+            tokio::time::sleep(Duration::from_millis(1700)).await;
+        }
+    };
+    let mixed = tokio::select! {
+        gate = deploy(api, args, 0) => gate,
+        () = alternate => unreachable!(),
+    };
+    assert_eq!(mixed["findings"]["versions"].as_array().unwrap().len(), 2);
+
+    server.script(|script| script.status = Some(500));
+    assert_ne!(deploy(api, args, 1).await["id"], mixed["id"]);
+}
+
+async fn removed_tool_rolls_back_until_it_is_approved(rig: &Rig, api: &Api) {
+    let server = target(rig, "tools").await;
+    let tool = |name: &str| json!({ "name": name, "inputSchema": { "type": "object" } });
+    server.script(|script| script.tools = Some(vec![tool("search"), tool("fetch")]));
+    deploy(api, "tools --version 1", 0).await;
+    // An agent may have pinned the server's first list.
+    parallax(api, "contract approve tools").await;
+
+    expect(api, "deploy create tools --version 2", 0).await;
+    server.script(|script| script.tools = Some(vec![tool("search")]));
+    for _ in 0..2 {
+        let gate = deploy(api, "tools --version 2 --for 10s", 1).await;
+        assert_eq!(gate["findings"]["changed_tools"], json!(["fetch"]));
+    }
+    expect(api, "contract approve tools", 0).await;
+    deploy(api, "tools --version 2", 0).await;
+}
+
 async fn refusals_are_not_promoted(rig: &Rig, api: &Api) {
     let server = target(rig, "refused").await;
     let refuse_half = async {
@@ -177,7 +214,7 @@ async fn gate_decides_about_the_release_that_it_probed() {
     let (rig, _agents) = mesh().await;
     let (rig, tasks) = (Rc::new(rig), LocalSet::new());
     // Each case is a task, so that one run shows all that fail.
-    let cases = [0, 1, 2, 3, 4, 5, 6].map(|case| {
+    let cases = [0, 1, 2, 3, 4, 5, 6, 7, 8].map(|case| {
         let (api, rig) = (Api::of(&rig), Rc::clone(&rig));
         tasks.spawn_local(async move {
             let rebuilt = [" --revision a", " --revision b"];
@@ -188,6 +225,8 @@ async fn gate_decides_about_the_release_that_it_probed() {
                 3 => refusals_are_not_promoted(&rig, &api).await,
                 4 => unmarked_gate_ends_with_its_release(&rig, &api).await,
                 5 => backdated_marker_disarms_a_gate(&rig, &api).await,
+                6 => promotion_of_mixed_traffic_is_not_repeated(&rig, &api).await,
+                7 => removed_tool_rolls_back_until_it_is_approved(&rig, &api).await,
                 _ => second_attempt_is_a_new_deploy(&rig, &api).await,
             }
         })
@@ -196,7 +235,7 @@ async fn gate_decides_about_the_release_that_it_probed() {
     for case in cases {
         passed.push(tasks.run_until(case).await.is_ok());
     }
-    assert_eq!(passed, [true; 7]);
+    assert_eq!(passed, [true; 9]);
 }
 
 #[tokio::test]

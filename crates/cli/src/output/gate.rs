@@ -3,7 +3,7 @@
 pub(crate) mod text;
 
 use api_types::gate_evidence::Decision;
-use api_types::gates::Gate;
+use api_types::internal::GateDetail;
 use clap::ValueEnum;
 use serde::Serialize;
 
@@ -25,7 +25,7 @@ pub(crate) enum GateFormat {
 
 /// Returns the decision for several gates. A decision that this version does not know is not a
 /// promotion.
-pub(crate) fn overall(gates: &[Gate]) -> Decision {
+pub(crate) fn overall(gates: &[GateDetail]) -> Decision {
     let any = |decision| gates.iter().any(|gate| gate.decision == decision);
     if any(Decision::Rollback) {
         Decision::Rollback
@@ -48,7 +48,7 @@ pub(super) const fn exit_code(decision: Decision) -> u8 {
 
 /// Prints gates, or `document` in the JSON format, and returns the exit status.
 pub(crate) fn report(
-    gates: &[Gate],
+    gates: &[GateDetail],
     document: &impl Serialize,
     format: GateFormat,
 ) -> std::io::Result<u8> {
@@ -75,7 +75,7 @@ pub(crate) fn report(
     Ok(code)
 }
 
-pub(super) fn annotation(gate: &Gate) -> String {
+pub(super) fn annotation(gate: &GateDetail) -> String {
     let is_promoted = gate.decision == Decision::Promote;
     let command = if is_promoted { "notice" } else { "error" };
     let title = github::property(&text::title(gate));
@@ -86,7 +86,7 @@ pub(super) fn annotation(gate: &Gate) -> String {
 }
 
 /// Renders the Markdown for GitHub's step summary.
-pub(super) fn summary(gate: &Gate) -> String {
+pub(super) fn summary(gate: &GateDetail) -> String {
     let mark = if gate.decision == Decision::Promote {
         "✅"
     } else {
@@ -107,7 +107,7 @@ pub(super) fn summary(gate: &Gate) -> String {
 }
 
 /// Renders the step outputs as `name=value` lines. No value contains a newline.
-fn outputs(gate: &Gate, decision: Decision, code: u8) -> String {
+fn outputs(gate: &GateDetail, decision: Decision, code: u8) -> String {
     let last_promoted = gate.last_promoted_version.as_deref().unwrap_or_default();
     format!(
         "decision={}\nverdict={}\ngate-id={}\nlast-promoted-version={}\nexit-code={code}\n",
@@ -120,15 +120,18 @@ fn outputs(gate: &Gate, decision: Decision, code: u8) -> String {
 
 #[cfg(test)]
 mod tests {
+    use api_types::gates::Gate;
     use api_types::{Lenient, Time};
 
     use super::*;
 
     #[test]
     fn only_promotions_of_all_gates_promote() {
-        let gate = |decision| Gate {
-            decision,
-            ..Gate::new(1, "docs", Time::default())
+        let gate = |decision| {
+            GateDetail::from(Gate {
+                decision,
+                ..Gate::new(1, "docs", Time::default())
+            })
         };
         let promoted = || gate(Decision::Promote.into());
         for (other, expected) in [

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use api_types::deploys::{DeployDetail, DeployList, DeployRequest};
-use api_types::gates::{Gate, GateList, GateOverrideRequest, GateRequest};
+use api_types::gates::{GateOverrideRequest, GateRequest};
+use api_types::internal::{GateDetail, GateDetailList};
 use axum::Extension;
 use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse as _, Response};
@@ -143,7 +144,7 @@ pub(super) async fn list_gates(
     State(state): Shared,
     Key(key): Key,
     query: Query,
-) -> Result<axum::Json<GateList>, Problem> {
+) -> Result<axum::Json<GateDetailList>, Problem> {
     let filter = filter(&query)?;
     Ok(axum::Json(
         state.features.deploys.gates(&key, &filter).await?,
@@ -158,7 +159,7 @@ pub(super) async fn show_gate(
     request_permit: Option<Extension<RequestPermit>>,
     Id(id): Id,
     query: Result<Query, Problem>,
-) -> Result<axum::Json<Gate>, Problem> {
+) -> Result<axum::Json<GateDetail>, Problem> {
     let id = number("gate", &id)?;
     let mut wait = query?.wait()?.min(MAX_WAIT);
 
@@ -187,7 +188,7 @@ pub(super) async fn override_gate(
     Key(key): Key,
     Id(id): Id,
     Json(request): Json<GateOverrideRequest>,
-) -> Result<axum::Json<Gate>, Problem> {
+) -> Result<axum::Json<GateDetail>, Problem> {
     let id = number("gate", &id)?;
     Ok(axum::Json(
         state

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use deploy_gate::internal::{Baseline, BaselineReader, PastProbe, Watch};
-use model::{Application, MonitorId};
+use model::{Application, CheckId, MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use store::StoreError;
 
@@ -49,7 +49,7 @@ impl Deploys {
         };
         let history = self.history(other.as_str(), LONG_HISTORY, &[]).await?;
         let reader = BaselineReader::of_other_monitor(&history, watch.deployed_ms);
-        Ok(own.with_probes_of(self.fill(reader, other, clients).await?))
+        Ok(own.with_probes_of(other.as_str(), self.fill(reader, other, clients).await?))
     }
 
     async fn fill(
@@ -66,7 +66,7 @@ impl Deploys {
                     reader.handle_probe(PastProbe {
                         agent: &probe.from.agent,
                         started: probe.at_ms,
-                        outcome: &probe.outcome,
+                        outcome: &usual_outcome(&probe),
                         took: Duration::from_micros(probe.total_us),
                         version: versions.update(&probe),
                         widgets: widgets.map(|(began, report)| (began, report.requiring(clients))),
@@ -90,4 +90,16 @@ impl Deploys {
         }
         Ok(reader.finish())
     }
+}
+
+/// Counts an undecided difference between the eras as a fault. If most probes of a baseline have
+/// one, the server already had it, and the agents would confirm it only during the gate.
+fn usual_outcome(probe: &StoredProbe<'_>) -> Outcome {
+    let mut checks = match &probe.outcome {
+        Outcome::Ok if probe.is_era_difference_undecided => Vec::new(),
+        Outcome::Degraded { checks } if probe.is_era_difference_undecided => checks.clone(),
+        outcome => return outcome.clone(),
+    };
+    checks.push(CheckId::EraAnswered);
+    Outcome::Degraded { checks }
 }

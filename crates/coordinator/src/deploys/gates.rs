@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use api_types::Time;
 use api_types::gate_evidence::Decision;
-use api_types::gates::{Gate, GateList, GateOverride, GateOverrideRequest};
+use api_types::gates::{GateOverride, GateOverrideRequest};
+use api_types::internal::{GateDetail, GateDetailList};
 use deploy_gate::internal::History;
 use model::MonitorId;
 use model::monitor::{FieldError, GateSpec};
@@ -26,7 +27,7 @@ pub(super) const LONG_HISTORY: usize = 200;
 /// The same number for requests and ticks, which are repeated and need only the present release.
 pub(super) const SHORT_HISTORY: usize = 32;
 
-impl Record for Gate {
+impl Record for GateDetail {
     const NOUN: &'static str = "gate";
     const VALUES: Table<Self> = Table::named("gates", OnCorrupt::Skip);
     const INDEX: Collection = Collection::named("gate-index");
@@ -73,7 +74,11 @@ fn key_name(monitor: &str, key: &str) -> String {
 
 impl Deploys {
     /// Returns a gate with its current evidence.
-    pub(crate) async fn gate(&self, requester: &Requester, id: u64) -> Result<Gate, DeployError> {
+    pub(crate) async fn gate(
+        &self,
+        requester: &Requester,
+        id: u64,
+    ) -> Result<GateDetail, DeployError> {
         Ok(self.current(self.gates.read_for(requester, id).await?))
     }
 
@@ -83,7 +88,7 @@ impl Deploys {
         requester: &Requester,
         id: u64,
         limit: Duration,
-    ) -> Result<Gate, DeployError> {
+    ) -> Result<GateDetail, DeployError> {
         let stored = self.gates.read_for(requester, id).await?;
         if let Some(running) = self.running_gate(id) {
             if !limit.is_zero() && stored.actor.as_ref() == Some(&requester.actor) {
@@ -103,10 +108,10 @@ impl Deploys {
         &self,
         requester: &Requester,
         filter: &RecordFilter,
-    ) -> Result<GateList, DeployError> {
+    ) -> Result<GateDetailList, DeployError> {
         let (gates, next_after) = self.gates.list(requester, filter).await?;
         let gates = gates.into_iter().map(|gate| self.current(gate)).collect();
-        Ok(GateList { gates, next_after })
+        Ok(GateDetailList { gates, next_after })
     }
 
     /// Returns the latest gate with a key, however old it is, unless the key was released.
@@ -115,7 +120,7 @@ impl Deploys {
         requester: &Requester,
         monitor: &str,
         key: &str,
-    ) -> Result<Option<Gate>, DeployError> {
+    ) -> Result<Option<GateDetail>, DeployError> {
         requester.require(monitor)?;
         let latest = self
             .gates
@@ -139,7 +144,7 @@ impl Deploys {
         let Some(gate) = self.gate_by_key(requester, monitor, key).await? else {
             return Ok(());
         };
-        let release = |gate: &mut Gate| {
+        let release = |gate: &mut GateDetail| {
             gate.key_released = true;
             if gate.decision == Decision::Pending {
                 let why = "The rollout ended before the gate decided.".to_owned();
@@ -155,7 +160,7 @@ impl Deploys {
         requester: &Requester,
         id: u64,
         request: GateOverrideRequest,
-    ) -> Result<Gate, DeployError> {
+    ) -> Result<GateDetail, DeployError> {
         let GateOverrideRequest { decision, reason } = request;
         let mut problems = check_texts(&[("reason", Some(&reason))]);
         if decision == Decision::Pending {
@@ -163,7 +168,7 @@ impl Deploys {
             problems.push(FieldError::new("/decision", detail));
         }
         DeployError::unless_empty(problems)?;
-        let apply = |gate: &mut Gate| {
+        let apply = |gate: &mut GateDetail| {
             if gate.overridden.is_some() && gate.decision == decision {
                 return;
             }
@@ -194,8 +199,8 @@ impl Deploys {
         &self,
         requester: &Requester,
         id: u64,
-        change: impl FnOnce(&mut Gate) + Send,
-    ) -> Result<Gate, DeployError> {
+        change: impl FnOnce(&mut GateDetail) + Send,
+    ) -> Result<GateDetail, DeployError> {
         let _writing = self.gate_writes.lock().await;
         let running = self.running_gate(id);
         let mut progress = match &running {
@@ -226,8 +231,8 @@ impl Deploys {
     pub(super) async fn save(
         &self,
         mut transaction: Transaction,
-        before: &Gate,
-        gate: &mut Gate,
+        before: &GateDetail,
+        gate: &mut GateDetail,
     ) -> Result<(), StoreError> {
         let decision = gate.decision.known().copied();
         let decision = decision.filter(|decision| before.decision != *decision);
@@ -235,7 +240,7 @@ impl Deploys {
             let history = self.history(&gate.monitor, LONG_HISTORY, &[]).await?;
             gate.last_promoted_version = history.version_to_restore(gate);
             let event = Event::Gate {
-                gate: Box::new(gate.clone()),
+                gate: Box::new(gate.gate.clone()),
             };
             transaction = self.notifier.publish(transaction, event);
         }
@@ -274,13 +279,13 @@ impl Deploys {
     }
 
     /// Replaces a stored gate with its latest evidence, if it is running.
-    fn current(&self, stored: Gate) -> Gate {
+    fn current(&self, stored: GateDetail) -> GateDetail {
         let running = self.running_gate(stored.id);
         running.map_or(stored, |running| running.view.borrow().clone())
     }
 }
 
-fn conclude(gate: &mut Gate, decision: Decision, why: String) {
+fn conclude(gate: &mut GateDetail, decision: Decision, why: String) {
     gate.decision = decision.into();
     gate.why = why;
     gate.decided_at = Some(Time::from_unix_ms(now_ms()));

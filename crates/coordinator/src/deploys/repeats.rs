@@ -1,7 +1,8 @@
 //! Finds the gate that answers a repeated request.
 
 use api_types::gate_evidence::Decision;
-use api_types::gates::{Gate, GateRequest};
+use api_types::gates::GateRequest;
+use api_types::internal::GateDetail;
 use deploy_gate::internal::{Present, Repeat, gate_key};
 use model::verdict::Verdict;
 use model::{MonitorId, Outcome};
@@ -18,7 +19,7 @@ impl Deploys {
         &self,
         requester: &Requester,
         request: &GateRequest,
-    ) -> Result<Option<Gate>, DeployError> {
+    ) -> Result<Option<GateDetail>, DeployError> {
         let name = request.monitor.as_str();
         let Some(gate) = self
             .gate_by_key(requester, name, &gate_key(request))
@@ -78,8 +79,8 @@ impl Deploys {
         &self,
         requester: &Requester,
         monitor: &MonitorId,
-        gate: Gate,
-    ) -> Result<Gate, DeployError> {
+        gate: GateDetail,
+    ) -> Result<GateDetail, DeployError> {
         if gate.decision != Decision::Promote
             || !self.present(monitor, &gate).await.contradicts(&gate)
         {
@@ -89,14 +90,14 @@ impl Deploys {
             monitor.clone(),
             gate.rules.known().cloned().unwrap_or_default(),
         );
-        (request.key, request.deploy) = (Some(gate.key), gate.deploy);
+        (request.key, request.deploy) = (Some(gate.key.clone()), gate.deploy);
         Ok(self
             .start_gate(requester, request, RolloutWait::default())
             .await?
             .0)
     }
 
-    pub(super) fn note_reported(&self, requester: &Requester, gate: &Gate) {
+    pub(super) fn note_reported(&self, requester: &Requester, gate: &GateDetail) {
         if gate.decision == Decision::Rollback && gate.actor.as_ref() == Some(&requester.actor) {
             let mut reported = self.reported.lock();
             reported.insert(gate.id, now_ms());
@@ -106,7 +107,7 @@ impl Deploys {
         }
     }
 
-    async fn present(&self, monitor: &MonitorId, gate: &Gate) -> Present {
+    async fn present(&self, monitor: &MonitorId, gate: &GateDetail) -> Present {
         let row = self.status.summaries().get(monitor.as_str());
         let mut present = Present {
             is_failing: row.is_some_and(|it| it.summary.verdict == Verdict::Outage),
@@ -138,7 +139,7 @@ impl Deploys {
     }
 }
 
-fn withheld(mut gate: Gate) -> Gate {
+fn withheld(mut gate: GateDetail) -> GateDetail {
     (gate.decision, gate.decided_at) = (Decision::Pending.into(), None);
     "The gate promoted, but probes now fail. It is armed, and rolls back if that lasts."
         .clone_into(&mut gate.why);

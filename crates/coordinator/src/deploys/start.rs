@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::gates::{Gate, GateRequest};
+use api_types::internal::GateDetail;
 use assessment::internal::excluded_agents;
 use deploy_gate::internal::{History, NotRunning, Watch};
 use model::monitor::GateSpec;
@@ -36,7 +37,7 @@ impl Deploys {
         requester: &Requester,
         request: GateRequest,
         rollout: RolloutWait,
-    ) -> Result<(Gate, Written), DeployError> {
+    ) -> Result<(GateDetail, Written), DeployError> {
         let monitor = &request.monitor;
         requester.require(monitor.as_str())?;
         DeployError::unless_empty(check_texts(&[
@@ -73,7 +74,7 @@ impl Deploys {
         deployed_ms: u64,
         history: &History,
         rollout: RolloutWait,
-    ) -> Result<Gate, DeployError> {
+    ) -> Result<GateDetail, DeployError> {
         let monitor = &request.monitor;
         self.reschedule(monitor, Some(rules.effective_interval()))
             .await?;

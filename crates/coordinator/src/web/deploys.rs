@@ -1,11 +1,13 @@
 //! The pages of deploys and gates, and the form that overrides a gate.
 
 use api_types::deploys::{DeployDetail, DeployList};
-use api_types::gates::{Gate, GateList};
+use api_types::gates::GateList;
 use api_types::incidents::IncidentList;
+use api_types::internal::GateDetail;
 use axum::Extension;
 use axum::extract::Path;
-use pages::{DeployPage, DeploysPage, GatePage};
+use pages::internal::GateView;
+use pages::{DeployPage, DeploysPage};
 use serde_json::json;
 
 use super::client::{encode, with_query};
@@ -61,10 +63,14 @@ pub(super) async fn show_gate(Extension(visit): Extension<Visit>, Path(id): Path
 }
 
 async fn gate_page(visit: Visit, id: &str) -> Page {
-    let gate: Gate = visit.api.get(&format!("/gates/{}", encode(id))).await?;
+    let gate: GateDetail = visit.api.get(&format!("/gates/{}", encode(id))).await?;
     let url = format!("/ui/gates/{}", gate.id);
     let frame = visit.frame(&url).await?;
-    visit.render(&GatePage { frame, gate: &gate })
+    visit.render(&GateView {
+        frame,
+        gate: &gate,
+        findings: &gate.findings,
+    })
 }
 
 pub(super) async fn override_gate(

@@ -12,6 +12,7 @@ mod tenures;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_types::internal::GateBaseline;
 use model::CheckId;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,7 @@ use crate::{MIN_BASELINE_PROBES, Ms};
 #[derive(Debug, Clone, Default)]
 pub struct Baseline {
     pub(super) usual: Usual,
+    pub(super) origin: Option<GateBaseline>,
     pub(super) tools: AcceptedTools,
     pub(super) replaced: Option<Replaced>,
     /// Whether the latest gate of the same release did not promote it.
@@ -37,11 +39,15 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    /// Takes the usual probes from another monitor's baseline. The tools stay those of this one.
+    /// Takes the usual probes from the baseline of another `monitor`. The tools stay those of this one.
     #[must_use]
-    pub fn with_probes_of(self, other: Self) -> Self {
+    pub fn with_probes_of(self, monitor: &str, other: Self) -> Self {
         Self {
             usual: other.usual,
+            origin: other.origin.map(|origin| GateBaseline {
+                monitor: Some(monitor.to_owned()),
+                ..origin
+            }),
             ..self
         }
     }

@@ -3,6 +3,7 @@
 use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
+use api_types::internal::GateDetail;
 
 use super::unix_ms;
 use crate::Ms;
@@ -20,7 +21,7 @@ pub struct History {
     /// The markers, in their current state.
     pub deploys: Vec<Deploy>,
     /// The gates, with their current decisions.
-    pub gates: Vec<Gate>,
+    pub gates: Vec<GateDetail>,
 }
 
 impl History {
@@ -84,7 +85,7 @@ impl History {
     }
 
     /// Returns a later gate that has no marker and names another version, which shows a release too.
-    pub(super) fn unmarked_successor(&self, marker: &Deploy) -> Option<&Gate> {
+    pub(super) fn unmarked_successor(&self, marker: &Deploy) -> Option<&GateDetail> {
         self.gates.iter().find(|gate| {
             let version = gate.version.as_deref();
             gate.deploy.is_none()

@@ -4,6 +4,7 @@ use api_types::Time;
 use api_types::deploys::{Deploy, DeployKind, DeployRequest, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
+use api_types::internal::GateDetail;
 
 use super::history::{History, differ, is_named, is_release, version_of};
 use super::unix_ms;
@@ -213,7 +214,7 @@ impl History {
             .expect_version
             .as_ref()
             .filter(|it| !is_named(marker, it));
-        let was_other = |gate: &Gate| {
+        let was_other = |gate: &GateDetail| {
             gate.deploy == Some(marker.id)
                 && gate.decided_at.is_some()
                 && gate.expect_version.as_ref() != expected

@@ -4,20 +4,21 @@ mod deploy;
 mod excuses;
 mod monitor;
 mod probes;
+mod report;
 mod tools;
 mod uploads;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::gate_evidence::Decision;
-use assessment::internal::names;
+use api_types::internal::GateDetail;
 use model::internal::{WidgetReport, WidgetState};
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
+use super::findings::Tally;
 use super::handover::{Fault, Predecessor};
 use super::harms::Harms;
 use super::history::History;
@@ -34,7 +35,7 @@ const MAX_TICK_GAP: Ms = 15_000;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Watch {
     /// The gate as the API shows it.
-    pub gate: api_types::gates::Gate,
+    pub gate: GateDetail,
     /// The statistics. The caller passes the results of conditions to them.
     pub core: Gate,
     /// When the deploy happened, or else when the gate started.
@@ -43,6 +44,8 @@ pub struct Watch {
     baseline: Option<BTreeMap<String, Duration>>,
     /// Whether the gate has seen the contract without a breaking change.
     was_compatible: bool,
+    #[serde(default)]
+    tally: Tally,
     #[serde(default)]
     tools: tools::Tools,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,10 +109,11 @@ impl Watch {
         let started = unix_ms(gate.started_at);
         let mut watch = Self {
             core: Gate::new(rules, gate.expect_version.clone(), started),
-            gate,
+            gate: gate.into(),
             deployed_ms,
             baseline: None,
             was_compatible: false,
+            tally: Tally::default(),
             tools: tools::Tools::default(),
             predecessor: None,
             repair: excuses::Repair::default(),
@@ -128,6 +132,8 @@ impl Watch {
             gap_end: None,
             ticked: Some(started),
         };
+        let marker = history.deploy(watch.gate.deploy);
+        watch.tally.revision = marker.and_then(|marker| marker.revision.clone());
         watch.core.former_versions = history.former_versions(&watch.gate);
         watch.observe_deploy(seen, history, started);
         watch.observe_schedule(seen, started);
@@ -147,6 +153,7 @@ impl Watch {
             usual, replaced, ..
         } = baseline;
         self.predecessor = replaced.and_then(|replaced| replaced.judge(&usual, self.core.spec()));
+        self.tally.baseline = baseline.origin;
         self.is_retry = baseline.is_retry;
         self.tools.accepted = Some(baseline.tools);
 
@@ -261,32 +268,5 @@ impl Watch {
     fn included<'a>(&self, seen: &'a Observation) -> Vec<&'a AgentState> {
         let is_included = |it: &&AgentState| !self.gate.excluded_agents.contains(&it.name);
         seen.agents.iter().filter(is_included).collect()
-    }
-
-    /// Copies the core's decision and evidence to the gate.
-    fn update_gate(&mut self) {
-        let (gate, core) = (&mut self.gate, &self.core);
-        gate.decision = core.decision().into();
-        gate.why = core.why();
-        gate.decided_at = core.decided_at().map(Time::from_unix_ms);
-        gate.evidence = core.evidence();
-        gate.armed_until = gate.evidence.armed_until;
-        if gate.decision == Decision::Rollback
-            && gate.evidence.errors.rollback_progress >= 1.0
-            && let Some(cause) = self.harms.describe(gate.evidence.errors.bad)
-        {
-            gate.why = format!("{} {cause}", gate.why);
-        }
-        if gate.decision != Decision::Pending && !gate.excluded_agents.is_empty() {
-            let agents = names(&gate.excluded_agents, "agents");
-            gate.why += &format!(
-                " The gate ignores {agents}, whose probes already failed before the deploy."
-            );
-        }
-        if gate.decision == Decision::Promote && !core.unheard_agents.is_empty() {
-            let agents = names(&core.unheard_agents, "agents");
-            gate.why += &format!(" No result of {agents} has arrived.");
-        }
-        self.explain_deploy();
     }
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use api_types::gate_evidence::Decision;
-use api_types::gates::{Gate, GateRequest};
+use api_types::gates::GateRequest;
+use api_types::internal::GateDetail;
 use clap::Args;
 use model::Period;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -44,7 +45,7 @@ impl WaitArgs {
         api: &Options,
         request: &GateRequest,
         deploy_timeout: Option<Period>,
-    ) -> Result<Gate, Error> {
+    ) -> Result<GateDetail, Error> {
         let query = deploy_timeout.map(|timeout| format!("?deploy_timeout={timeout}"));
         let gate = self.post(api, request, &query.unwrap_or_default()).await?;
         Ok(self.announce(gate))
@@ -53,30 +54,36 @@ impl WaitArgs {
     /// Starts the gate of a deploy that the command has recorded, or joins it while it is pending.
     ///
     /// A version such as `latest` can name several builds. An earlier decision therefore stands only
-    /// if it is a promotion and `has_revision` shows that the build is the same.
+    /// if it is a promotion and `has_revision` shows that the build is the same. A promotion of mixed
+    /// traffic does not stand, because the request may be the next step of a traffic shift.
     pub(crate) async fn start_for_deploy(
         &self,
         api: &Options,
         mut request: GateRequest,
         has_revision: bool,
-    ) -> Result<Gate, Error> {
+    ) -> Result<GateDetail, Error> {
         let gate = self.post(api, &request, AFTER_ROLLOUT).await?;
-        if gate.decision == Decision::Pending
-            || (gate.decision == Decision::Promote && has_revision)
-        {
+        let is_promoted =
+            gate.decision == Decision::Promote && !gate.findings.has_several_versions();
+        if gate.decision == Decision::Pending || (is_promoted && has_revision) {
             return Ok(self.announce(gate));
         }
         request.key = Some(super::unique_key());
         Ok(self.announce(self.post(api, &request, AFTER_ROLLOUT).await?))
     }
 
-    async fn post(&self, api: &Options, request: &GateRequest, query: &str) -> Result<Gate, Error> {
+    async fn post(
+        &self,
+        api: &Options,
+        request: &GateRequest,
+        query: &str,
+    ) -> Result<GateDetail, Error> {
         let request = Request::post(&format!("/api/v1/gates{query}")).json(request);
         let limit = self.retry_for.duration().min(START_RETRY_LIMIT);
         self.call(api, &request, limit).await
     }
 
-    fn announce(&self, gate: Gate) -> Gate {
+    fn announce(&self, gate: GateDetail) -> GateDetail {
         if gate.decision == Decision::Pending {
             self.note(&text::plan(&gate));
         } else {
@@ -89,12 +96,12 @@ impl WaitArgs {
     pub(crate) async fn until_decided(
         &self,
         api: &Options,
-        mut gates: Vec<Gate>,
-    ) -> Result<Vec<Gate>, Error> {
+        mut gates: Vec<GateDetail>,
+    ) -> Result<Vec<GateDetail>, Error> {
         let mut reported = Instant::now();
         let mut shown = gates.clone();
         loop {
-            let is_pending = |gate: &Gate| gate.decision == Decision::Pending;
+            let is_pending = |gate: &GateDetail| gate.decision == Decision::Pending;
             let pending = gates.iter().filter(|gate| is_pending(gate)).count();
             if pending == 0 || gates.iter().any(|gate| gate.decision == Decision::Rollback) {
                 return Ok(gates);
@@ -135,7 +142,12 @@ impl WaitArgs {
     }
 
     /// Repeats an idempotent request for up to `limit` while the coordinator is unavailable.
-    async fn call(&self, api: &Options, request: &Request, limit: Duration) -> Result<Gate, Error> {
+    async fn call(
+        &self,
+        api: &Options,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<GateDetail, Error> {
         let mut deadline = None;
         loop {
             let error = match api.call(request).await {

@@ -5,13 +5,14 @@ use std::time::Duration;
 use api_types::Time;
 use api_types::gate_evidence::{Decision, ShareTest};
 use api_types::gates::Gate;
+use api_types::internal::GateDetail;
 use model::monitor::GateSpec;
 
 use crate::table::{join, plural, prose, seconds, table, text};
 
 /// Renders each gate's decision, notes and regions.
-pub(in crate::output) fn render(gates: &[Gate]) -> String {
-    let one = |gate: &Gate| {
+pub(in crate::output) fn render(gates: &[GateDetail]) -> String {
+    let one = |gate: &GateDetail| {
         let mut lines: Vec<String> = (gates.len() > 1).then(|| title(gate)).into_iter().collect();
         lines.push(headline(gate));
         lines.extend(notes(gate));

@@ -2,7 +2,7 @@
 //! condition. A rollback is a failure, and any other decision except a promotion is an error.
 
 use api_types::gate_evidence::{ConditionState, Decision, GateCondition};
-use api_types::gates::Gate;
+use api_types::internal::GateDetail;
 
 use super::{Case, CaseResult, Suite, document};
 use crate::output::gate::text;
@@ -10,11 +10,11 @@ use crate::table::prose;
 
 const CLASS: &str = "parallax.gate";
 
-pub(in crate::output) fn render(gates: &[Gate]) -> String {
+pub(in crate::output) fn render(gates: &[GateDetail]) -> String {
     document(&gates.iter().map(suite).collect::<Vec<_>>())
 }
 
-pub(in crate::output) fn suite(gate: &Gate) -> Suite {
+pub(in crate::output) fn suite(gate: &GateDetail) -> Suite {
     let time_us = u64::try_from(text::elapsed(gate).as_micros()).unwrap_or_default();
     let (kind, message) = (prose(&gate.decision.to_string()), text::headline(gate));
     let decision = Case {
@@ -56,7 +56,7 @@ pub(in crate::output) fn suite(gate: &Gate) -> Suite {
 }
 
 /// A condition fails only if its gate does, so the test counts agree with the exit status.
-fn condition(gate: &Gate, condition: &GateCondition) -> Case {
+fn condition(gate: &GateDetail, condition: &GateCondition) -> Case {
     let (kind, message) = (
         prose(&condition.state.to_string()),
         prose(&condition.detail),

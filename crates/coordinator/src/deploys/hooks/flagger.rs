@@ -6,6 +6,7 @@ use api_types::deploys::{Deploy, DeployRequest, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
 use api_types::hooks::{FlaggerHook, FlaggerMetadata, HookResponse};
+use api_types::internal::GateDetail;
 use model::MonitorId;
 use model::monitor::GateSpec;
 
@@ -173,7 +174,7 @@ impl Deploys {
         &self,
         requester: &Requester,
         rollout: &Rollout<'_>,
-    ) -> Result<(Option<Gate>, Written), DeployError> {
+    ) -> Result<(Option<GateDetail>, Written), DeployError> {
         self.require_monitors(requester, rollout.monitors()).await?;
         let (monitor, mut written) = (rollout.monitor.as_str(), Written::Unchanged);
         let own = self.gate_by_key(requester, monitor, &rollout.gate_key);
@@ -244,8 +245,8 @@ fn gate_request(metadata: &FlaggerMetadata) -> Result<GateRequest, DeployError> 
     })
 }
 
-fn with_gate(mut response: HookResponse, gate: Gate) -> HookResponse {
-    response.gate = Some(gate);
+fn with_gate(mut response: HookResponse, gate: GateDetail) -> HookResponse {
+    response.gate = Some(gate.gate);
     response
 }
 

@@ -17,6 +17,8 @@ const MAX_PERIODS: usize = 12;
 /// The time in which an accepted release served.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Period {
+    /// The release's version, if it has a marker or a gate with one.
+    pub(super) release: Option<String>,
     /// The time of each attempt after its warm-up, oldest first.
     pub(super) spans: Vec<Range<Ms>>,
     pub(super) end: Ms,
@@ -64,6 +66,8 @@ pub(super) struct Plan {
     pub(super) own_names: BTreeSet<String>,
     /// The names of the releases before the gate's own, with the end of each.
     pub(super) earlier_names: Vec<(Ms, BTreeSet<String>)>,
+    /// When the previous gate started, and the versions that it saw.
+    pub(super) previous_gate: Option<(Ms, BTreeSet<String>)>,
     /// Whether the gate's release restores an earlier one.
     pub(super) is_return: bool,
     /// Whether the latest gate of the same release did not promote it.
@@ -91,6 +95,13 @@ impl Plan {
         order.sort_by_key(|index| !tenures.0[*index].is_same_release(own_tenure));
         let periods = order.into_iter().filter_map(|index| planner.period(index));
 
+        let earlier_gates = history.gates.iter().filter(|gate| gate.id < watch.gate.id);
+        let previous_gate = earlier_gates.max_by_key(|gate| gate.id).map(|gate| {
+            let seen = gate.findings.versions.iter();
+            let versions = seen.map(|seen| without_prefix(&seen.version).to_owned());
+            (unix_ms(gate.started_at), versions.collect())
+        });
+
         let earlier = tenures.0[..own].iter();
         Self {
             periods: periods.take(MAX_PERIODS).collect(),
@@ -99,6 +110,7 @@ impl Plan {
             earlier_names: earlier
                 .map(|tenure| (tenure.end(), tenure.names()))
                 .collect(),
+            previous_gate,
             is_return: tenures.is_return(own),
             is_retry: own_tenure
                 .latest_gate()
@@ -132,6 +144,7 @@ impl Planner<'_> {
 
         let follows_rejected = index > 0 && self.accepted_spans(index - 1).is_empty();
         Some(Period {
+            release: tenure.title(),
             spans,
             end,
             names,

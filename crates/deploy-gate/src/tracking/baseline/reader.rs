@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use api_types::Time;
+use api_types::internal::GateBaseline;
+
 use super::plan::{Period, Plan};
 use super::replaced::Replaced;
-use super::samples::{BASELINE_LENGTH, ListSighting, PastProbe, Samples};
+use super::samples::{BASELINE_LENGTH, ListSighting, PastProbe, Run, Samples};
 use super::{AcceptedTools, Baseline, Usual, has_enough};
-use crate::Ms;
 use crate::tracking::{History, Watch};
+use crate::{Ms, text};
 
 /// An agent repeats an unchanged version or tool list only this often, so each read begins earlier.
 const REPEAT_INTERVAL: Ms = 3_600_000;
@@ -123,6 +126,10 @@ impl BaselineReader {
             usual: Usual::of(&Vec::from_iter(
                 self.found.iter().map(|(_, samples)| samples),
             )),
+            origin: self
+                .found
+                .first()
+                .and_then(|(period, samples)| origin(period, samples)),
             tools: self.tools.unwrap_or_default(),
             replaced: self.replaced,
             is_retry: self.plan.is_retry,
@@ -182,7 +189,7 @@ impl BaselineReader {
         samples.keep_spans(std::slice::from_ref(&(from..deployed)), deployed);
 
         if let Some((period, accepted)) = self.found.first()
-            && let Some(restored) = restored(accepted, &samples)
+            && let Some(restored) = restored(&self.plan, accepted, &samples)
         {
             samples
                 .probes
@@ -199,14 +206,36 @@ impl BaselineReader {
     }
 }
 
+fn origin(period: &Period, samples: &Samples) -> Option<GateBaseline> {
+    let reported = samples
+        .probes
+        .iter()
+        .rev()
+        .find_map(|probe| probe.version.as_deref());
+    Some(GateBaseline {
+        release: period.release.as_deref().or(reported).map(text::version),
+        monitor: None,
+        from: Time::from_unix_ms(samples.probes.first()?.started),
+        until: Time::from_unix_ms(samples.probes.last()?.started),
+    })
+}
+
 /// Returns the probes since the `accepted` version has returned without a marker. They are closer
 /// to the gate's time of day than those from before the release that was rolled back.
-fn restored(accepted: &Samples, gap: &Samples) -> Option<Samples> {
+fn restored(plan: &Plan, accepted: &Samples, gap: &Samples) -> Option<Samples> {
     let versions = accepted.versions();
     let runs = gap.runs();
+
+    // The other version may be older than the probes that were read.
+    let follows_another = |run: &Run| {
+        plan.previous_gate.as_ref().is_some_and(|(started, seen)| {
+            (accepted.until..=gap.probes[run.probes.start].started).contains(started)
+                && !seen.is_subset(&versions)
+        })
+    };
     let after_another = runs
         .iter()
-        .skip_while(|run| versions.contains(&run.version));
+        .skip_while(|run| versions.contains(&run.version) && !follows_another(run));
     let returned = after_another.filter(|run| versions.contains(&run.version));
     let longest = returned.max_by_key(|run| run.probes.len())?;
 

@@ -122,6 +122,12 @@ impl<'a> Tenure<'a> {
         latest(self.gates())
     }
 
+    /// Returns the release's version, or else its revision.
+    pub(super) fn title(&self) -> Option<String> {
+        let name = self.attempts.first()?.name;
+        name.version.or(name.revision).cloned()
+    }
+
     /// Returns the versions by which the server may report the release.
     pub(super) fn names(&self) -> BTreeSet<String> {
         let names = self
@@ -234,7 +240,10 @@ impl<'a> Tenures<'a> {
 
 /// Returns the attempts up to and including that of `gate`, oldest first, with the earlier gates.
 fn attempts<'a>(gate: &'a Gate, history: &'a History) -> Vec<Attempt<'a>> {
-    let earlier_gates = || history.gates.iter().filter(|other| other.id < gate.id);
+    let earlier_gates = || {
+        let gates = history.gates.iter().map(|other| &other.gate);
+        gates.filter(|other| other.id < gate.id)
+    };
     let is_echo = |marker: &Deploy| {
         let is_near = |other: &Deploy| {
             controller(other).is_none()

@@ -1,12 +1,14 @@
 //! Gates over a series of releases, with the default rules and two agents.
 
 mod baselines;
+mod findings;
 mod replacements;
 
 use std::time::Duration;
 
 use api_types::gate_evidence::Decision::{self, Inconclusive, Promote, Rollback};
 use api_types::gates::{Gate, GateOverride, GateRequest};
+use api_types::internal::GateDetail;
 use assessment::internal::Downtime;
 use model::{Outcome, Reason};
 use serde_json::{Value, json};
@@ -96,7 +98,7 @@ impl Story {
         decision(&self.deploy(json!({ "version": version })))
     }
 
-    fn deploy(&mut self, marker: Value) -> Gate {
+    fn deploy(&mut self, marker: Value) -> GateDetail {
         let id = self.log.mark(marker);
         self.gate(json!({ "deploy": id }))
     }
@@ -114,7 +116,7 @@ impl Story {
     }
 
     /// Runs a gate to its end. It is stored and read back in every round.
-    fn gate(&mut self, mut request: Value) -> Gate {
+    fn gate(&mut self, mut request: Value) -> GateDetail {
         request["monitor"] = json!("docs");
         let mut watch = self.start(&serde_json::from_value(request).unwrap());
         let mut seen = observation(PAIR);

@@ -94,6 +94,7 @@ impl Watch {
         });
         if is_running && self.has_former_release_recovered(seen) {
             self.core.discard_probes(now);
+            self.tally.restart();
             for agent in &seen.agents {
                 self.widgets.remove(&agent.name);
             }
@@ -178,7 +179,8 @@ impl Watch {
                 "{} The warm-up starts with the result{end}.",
                 self.deploy_advice()
             );
-            self.gate.evidence.missing.insert(0, self.gate.why.clone());
+            let why = self.gate.why.clone();
+            self.gate.evidence.missing.insert(0, why);
         }
 
         if self.gate.decision == Decision::Promote && self.is_rollout_unconfirmed {

@@ -26,6 +26,13 @@ impl Watch {
             // The probe has just succeeded, which proves the agent's network as a self-test would.
             let is_counted = !self.awaits_deploy && started >= self.core.warmup_until;
             let is_broken = is_counted && !self.had_partial_fault && self.harms.add(outcome);
+            if let Outcome::Degraded { checks } = outcome
+                && is_counted
+                && !is_broken
+            {
+                self.tally.add_degraded(checks);
+            }
+
             self.queue.push(QueuedProbe {
                 agent: agent.to_owned(),
                 seq,
@@ -120,6 +127,10 @@ impl Watch {
             self.core.record(agent, probe, may_vote, at);
             if let Some(version) = &version {
                 self.handle_answer(version, started, at);
+                if started >= self.core.warmup_until && self.core.has_agent(agent) {
+                    let names = self.gate.version.iter().chain(&self.gate.expect_version);
+                    self.tally.add_answer(version, names);
+                }
             }
         }
     }

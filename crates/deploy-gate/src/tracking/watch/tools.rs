@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Watch;
 use crate::Ms;
-use crate::tracking::Observation;
 use crate::tracking::baseline::AcceptedTools;
 use crate::tracking::handover::Fault;
+use crate::tracking::{BreakingChange, Observation};
 
 /// What a gate knows about the tools.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl Watch {
                 self.tools.seen_at = Some(now);
                 let may_be_repaired = self.tools.is_inherited && now < self.core.observe_until();
                 if !may_be_repaired && !self.excuses(Fault::Tools, now) {
-                    self.core.handle_breaking_drift(now);
+                    self.roll_back_for(change, now);
                 }
             }
         }
@@ -76,6 +76,14 @@ impl Watch {
                  it to end."
                     .to_owned(),
             );
+        }
+    }
+
+    fn roll_back_for(&mut self, change: &BreakingChange, now: Ms) {
+        let was_running = self.core.is_running();
+        self.core.handle_breaking_drift(now);
+        if was_running && !self.core.is_running() {
+            self.tally.set_changed_tools(&change.tools);
         }
     }
 

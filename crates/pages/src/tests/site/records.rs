@@ -180,9 +180,18 @@ impl Site {
         );
         self.add(
             "gate-rollback",
-            &GatePage {
+            &internal::GateView {
                 frame,
                 gate: &gates[1],
+                findings: &self.decoder.decode(json!({
+                    "versions": [
+                        { "version": "1.5.1", "probes": 90, "share": 0.6 },
+                        { "version": "1.4.2", "probes": 60, "share": 0.4 },
+                    ],
+                    "baseline": { "release": "1.4.2", "from": frame.now, "until": frame.now },
+                    "latency": [{ "agent": "fra-1", "region": "eu", "p95_ms": 850, "limit_ms": 325 }],
+                    "degraded": 3,
+                })),
             },
         );
         // A decision that only a newer coordinator knows.

@@ -87,7 +87,7 @@ fn during_deploy(key: &str) -> Run {
         (key.into(), DeployResult::Running.into(), Some(1));
     run.history.deploys.push(marker);
     run.watch = Watch::start(
-        run.watch.gate,
+        run.watch.gate.gate,
         0,
         run.watch.core.spec,
         &run.history,
@@ -228,4 +228,22 @@ fn undecided_difference_between_the_eras_delays_a_promotion() {
 
     run.watch.handle_eras(PAIR[0], false);
     assert_eq!(run.run(PAIR, 50..51, |_, _| Outcome::Ok).decision, Promote);
+}
+
+#[test]
+fn promotion_mentions_degraded_probes() {
+    let mut run = Run::lenient(PAIR);
+    let gate = run.run(PAIR, 0..50, |_, at| match at {
+        10..15 => Outcome::Degraded {
+            checks: vec![CheckId::SessStable],
+        },
+        _ => Outcome::Ok,
+    });
+    assert_eq!(gate.decision, Promote);
+    assert!(
+        gate.why
+            .ends_with("10 probes were degraded by `sess.stable`."),
+        "{}",
+        gate.why
+    );
 }

@@ -16,7 +16,7 @@ fn after(earlier: &[(&str, DeployResult)], served: &str) -> Run {
     }
     run.watch.gate.version = Some("3".into());
     run.watch = Watch::start(
-        run.watch.gate,
+        run.watch.gate.gate,
         0,
         run.watch.core.spec,
         &run.history,

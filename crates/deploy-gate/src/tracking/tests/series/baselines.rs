@@ -198,12 +198,14 @@ fn slow_rollback_does_not_make_the_rejected_release_usual() {
 
 #[test]
 fn version_that_returns_without_a_marker_supplies_the_baseline() {
-    let mut story = Story::new();
-    assert_eq!(story.release("2", ("2", Failing)), Rollback);
-    // Version 1 is back, and the load of the day has made it slower.
-    story.serve(&[("1", Slow)]);
-    story.wait(2 * HOUR);
-    assert_eq!(story.release("3", ("3", Slow)), Promote);
+    for hours in [2, 12] {
+        let mut story = Story::new();
+        assert_eq!(story.release("2", ("2", Failing)), Rollback);
+        // Version 1 is back, and the load of the day has made it slower.
+        story.serve(&[("1", Slow)]);
+        story.wait(hours * HOUR);
+        assert_eq!(story.release("3", ("3", Slow)), Promote, "{hours}");
+    }
 }
 
 #[test]
