@@ -56,7 +56,8 @@ pub mod internal {
     };
     pub use crate::evaluator::baselines::Baselines;
     pub use crate::evaluator::changes::{
-        handle_probe_edit, ignore_slowness, set_unjudged_steps, tool_with_wrong_results,
+        handle_probe_edit, has_era_fault, ignore_slowness, set_unjudged_steps,
+        tool_with_wrong_results,
     };
     pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
     pub use crate::evaluator::findings::{

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use deploy_gate::internal::{Baseline, BaselineReader, PastProbe, Watch};
-use model::{Application, CheckId, MonitorId, Outcome};
+use model::{Application, MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use store::StoreError;
 
 use super::Deploys;
 use super::gates::LONG_HISTORY;
+use crate::base::eras::with_era_fault;
 use crate::history::probes::{self, Stored, StoredProbe};
 
 /// The version that each agent last reported. A record omits an unchanged one.
@@ -95,11 +96,9 @@ impl Deploys {
 /// Counts an undecided difference between the eras as a fault. If most probes of a baseline have
 /// one, the server already had it, and the agents would confirm it only during the gate.
 fn usual_outcome(probe: &StoredProbe<'_>) -> Outcome {
-    let mut checks = match &probe.outcome {
-        Outcome::Ok if probe.is_era_difference_undecided => Vec::new(),
-        Outcome::Degraded { checks } if probe.is_era_difference_undecided => checks.clone(),
-        outcome => return outcome.clone(),
-    };
-    checks.push(CheckId::EraAnswered);
-    Outcome::Degraded { checks }
+    if probe.is_era_difference_undecided {
+        with_era_fault(&probe.outcome)
+    } else {
+        probe.outcome.clone()
+    }
 }

@@ -7,6 +7,7 @@ use model::verdict::Verdict;
 
 use super::Evaluator;
 use crate::current::{CurrentVerdict, Unrecovered, discards_samples};
+use crate::labels::Harm;
 use crate::stages::evidence::Vote;
 use crate::stages::reports::Agreements;
 use crate::stages::rules::alternative::AlternativeRule;
@@ -277,6 +278,13 @@ pub fn tool_with_wrong_results(evaluator: &Evaluator) -> Option<&str> {
         evaluator.unrecovered?.wrong_result?
     };
     Some(&evaluator.policy.calls.get(level - 1)?.tool)
+}
+
+/// Returns whether the target is degraded because it fails the clients of one protocol era.
+#[must_use]
+pub fn has_era_fault(evaluator: &Evaluator) -> bool {
+    let current = &evaluator.current;
+    current.verdict == Verdict::Degraded && current.scope.as_deref() == Some(Harm::OneEra.label())
 }
 
 /// Records an edit that changes what the monitor's probes do or accept.

@@ -9,7 +9,9 @@ use model::Outcome;
 use model::internal::response;
 use rpc::internal::convert::{self, ConvertError};
 use rpc::internal::{NOT_CHECKED, states_quota, v1};
-use verdict::internal::{ProbeResult, StatedQuota, Timing, handle_result, tool_with_wrong_results};
+use verdict::internal::{
+    ProbeResult, StatedQuota, Timing, handle_result, has_era_fault, tool_with_wrong_results,
+};
 use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
@@ -17,6 +19,7 @@ use super::responder::Responder;
 use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates, RecordContext, address_report, monitor_name};
 use crate::base::clock::unix_ms;
+use crate::base::eras::with_era_fault;
 use crate::base::gate_slots;
 use crate::base::latencies::{has_latency, phase_times};
 use crate::status::excuses::host_facts;
@@ -67,6 +70,7 @@ impl MonitorStates {
         entry.record_calls(&mut state.tool_baselines, context, record, &seen);
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
+        entry.keep_era_fault(record, &mut seen.outcome);
         let has_new_drift = entry.apply_contract(agent, &mut seen.outcome);
         if seen.outcome.reason().is_none() && entry.has_unchecked_fault(record) {
             seen.outcome = NOT_CHECKED;
@@ -164,6 +168,14 @@ impl MonitorEntry {
         let mut unchecked = record.unchecked_tools.iter();
         tool_with_wrong_results(&self.evaluator)
             .is_some_and(|tool| unchecked.any(|name| name == tool))
+    }
+
+    /// Keeps a known fault of one era while an agent checks it again, as after the agent's restart.
+    fn keep_era_fault(&self, record: &v1::ProbeOutcome, outcome: &mut Outcome) {
+        if !record.is_era_difference_undecided || !has_era_fault(&self.evaluator) {
+            return;
+        }
+        *outcome = with_era_fault(outcome);
     }
 
     /// Adds the calls of a successful scheduled probe to the monitor's baselines.

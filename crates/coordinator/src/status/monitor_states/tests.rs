@@ -1,6 +1,7 @@
 mod deadlines;
 mod digest;
 mod disagreement;
+mod eras;
 mod group;
 
 use std::time::Duration;

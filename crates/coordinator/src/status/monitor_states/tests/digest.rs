@@ -4,7 +4,7 @@ use model::verdict::{Fault, Verdict};
 
 use super::*;
 
-const AGENTS: [&str; 5] = ["a", "b", "c", "d", "e"];
+pub(super) const AGENTS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 /// One replica evaluates `public`, and the other its twin `inside`.
 struct Replicas {
@@ -14,7 +14,7 @@ struct Replicas {
     seq: u64,
 }
 
-fn identity_of(agent: &str) -> Identity {
+pub(super) fn identity_of(agent: &str) -> Identity {
     Identity {
         region: agent.into(),
         provider: agent.into(),
@@ -22,7 +22,7 @@ fn identity_of(agent: &str) -> Identity {
     }
 }
 
-fn replica(name: &str, twin: Option<&str>, base: &Fixture) -> MonitorStates {
+pub(super) fn replica(name: &str, twin: Option<&str>, base: &Fixture) -> MonitorStates {
     let states = MonitorStates::new(base.states.clock);
     states.digest(base.now);
     let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
