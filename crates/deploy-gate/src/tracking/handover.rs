@@ -35,6 +35,8 @@ pub(super) struct Predecessor {
     answer: Option<(Ms, String)>,
     /// Whether the new release has answered with a version of its own.
     has_successor: bool,
+    /// Whether the release has counted as gone since its latest answer.
+    is_gone: bool,
 }
 
 impl Predecessor {
@@ -50,6 +52,7 @@ impl Predecessor {
             faults: BTreeSet::new(),
             answer: None,
             has_successor: false,
+            is_gone: false,
         }
     }
 
@@ -69,6 +72,7 @@ impl Predecessor {
                 .is_none_or(|(latest, _)| *latest < started)
             {
                 self.answer = Some((started, version.to_owned()));
+                self.is_gone = false;
             }
             return self.has_successor;
         }
@@ -76,6 +80,17 @@ impl Predecessor {
         let is_first = !self.has_successor && !self.bystanders.contains(plain);
         self.has_successor |= is_first;
         is_first && self.answer.is_some()
+    }
+
+    /// Returns `true` once when the new release has taken over, and this one has not answered after `since`.
+    pub(super) fn poll_gone(&mut self, since: Ms) -> bool {
+        let is_quiet = self
+            .answer
+            .as_ref()
+            .is_some_and(|(started, _)| *started < since);
+        let has_just_gone = is_quiet && self.has_successor && !self.is_gone;
+        self.is_gone |= has_just_gone;
+        has_just_gone
     }
 
     /// Returns whether `version` is visibly that of this release, and not of the new one.

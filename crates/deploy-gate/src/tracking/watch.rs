@@ -224,6 +224,7 @@ impl Watch {
         if awaited.is_none() {
             let is_backlog = self.gap_end.take().is_some();
             self.count_probes(seen, is_backlog, now);
+            self.observe_predecessor(now);
             self.observe_monitor(seen, now);
             self.observe_repair(seen, now);
             self.update_excuses(now);

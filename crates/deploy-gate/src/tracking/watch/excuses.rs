@@ -22,22 +22,26 @@ const QUIET_ROUNDS: std::ops::RangeInclusive<Ms> = 3..=12;
 pub(super) enum Repair {
     #[default]
     NotNeeded,
-    /// The outage continues. A gradual fix ends it only when no probe fails any more.
-    Awaited { failed_at: Ms },
+    /// The outage continues. These are the starts of the latest probes without and with a success.
+    Awaited { failed_at: Ms, succeeded_at: Ms },
     /// The failures of the probes that started before this time were excused.
     Ended(Ms),
 }
 
 impl Repair {
-    /// Records a probe without a success. Returns `false` if it arrives late from the excused time.
-    pub(super) fn handle_failure(&mut self, started: Ms) -> bool {
+    /// Records a probe. Returns `false` if it is a failure that arrives late from the excused time.
+    pub(super) fn handle_probe(&mut self, started: Ms, is_success: bool) -> bool {
         match self {
             Self::NotNeeded => true,
-            Self::Awaited { failed_at } => {
-                *failed_at = started.max(*failed_at);
+            Self::Awaited {
+                failed_at,
+                succeeded_at,
+            } => {
+                let latest = if is_success { succeeded_at } else { failed_at };
+                *latest = started.max(*latest);
                 true
             }
-            Self::Ended(at) => started >= *at,
+            Self::Ended(at) => is_success || started >= *at,
         }
     }
 
@@ -57,30 +61,62 @@ impl Watch {
         }
     }
 
+    /// Discards the bad probes that closely followed the last answer of the replaced release. It may
+    /// have served their tool calls, although another release reported its version.
+    pub(super) fn observe_predecessor(&mut self, now: Ms) {
+        let since = now.saturating_sub(self.quiet_time());
+        if self.core.decision() == Decision::Pending
+            && let Some(predecessor) = &mut self.predecessor
+            && predecessor.poll_gone(since)
+        {
+            let excused = predecessor.symptoms();
+            let symptoms = Symptoms {
+                failed: excused.failed && self.core.failed().bad > 0,
+                slow: excused.slow && self.core.slow().bad > 0,
+            };
+            self.core.discard(symptoms, now);
+        }
+    }
+
     /// Returns whether an outage from before the deploy continues, and may still do so.
     pub(super) fn awaits_repair(&self, seen: &Observation, now: Ms) -> bool {
+        let downtime = seen.downtime.as_ref();
+        let is_down = downtime
+            .is_some_and(|outage| outage.lockout.is_none() && outage.since < self.deployed_ms);
+        (is_down || self.repair.is_awaited()) && now < self.repair_deadline()
+    }
+
+    fn repair_deadline(&self) -> Ms {
         let schedule = self.core.schedule;
         let latest = schedule
             .timeout
             .saturating_sub(ROUNDS_AFTER_REPAIR_TIME * schedule.interval);
-        let downtime = seen.downtime.as_ref();
-        let is_down = downtime
-            .is_some_and(|outage| outage.lockout.is_none() && outage.since < self.deployed_ms);
-        let still_fails = matches!(self.repair, Repair::Awaited { failed_at }
-            if now < failed_at + QUIET_ROUNDS.start() * schedule.interval);
-        (is_down || still_fails) && now < self.core.warmup_until + REPAIR_TIME.min(latest)
+        self.core.warmup_until + REPAIR_TIME.min(latest)
     }
 
     /// Begins or ends the excuse for an outage. A retry gets none, because its release may be the cause.
     pub(super) fn observe_repair(&mut self, seen: &Observation, now: Ms) {
-        let is_pending = self.core.decision() == Decision::Pending;
-        if is_pending && !self.is_retry && self.awaits_repair(seen, now) {
-            if !self.repair.is_awaited() {
-                self.repair = Repair::Awaited { failed_at: now };
+        match self.repair {
+            Repair::NotNeeded if !self.is_retry && self.awaits_repair(seen, now) => {
+                self.repair = Repair::Awaited {
+                    failed_at: now,
+                    succeeded_at: 0,
+                };
             }
-        } else if self.repair.is_awaited() {
-            self.repair = Repair::Ended(now);
-            self.core.discard(Symptoms::FAILED, now);
+            Repair::Awaited {
+                failed_at,
+                succeeded_at,
+            } => {
+                // The first successes of a gradual fix are mixed with failures.
+                let quiet_time = QUIET_ROUNDS.start() * self.core.schedule.interval;
+                if succeeded_at >= failed_at + quiet_time || now >= self.repair_deadline() {
+                    self.repair = Repair::Ended(now);
+                    if self.core.failed().bad + self.core.uncounted > 0 {
+                        self.core.discard(Symptoms::FAILED, now);
+                    }
+                }
+            }
+            Repair::NotNeeded | Repair::Ended(_) => {}
         }
     }
 

@@ -109,7 +109,10 @@ impl Watch {
                 self.update_excuses(started);
                 self.core.replay(started.min(now), now);
             }
-            if !matches!(result, ProbeResult::Ok(_)) && !self.repair.handle_failure(started) {
+            if !self
+                .repair
+                .handle_probe(started, matches!(result, ProbeResult::Ok(_)))
+            {
                 continue;
             }
 

@@ -157,3 +157,36 @@ fn outage_that_outlasts_a_short_gate_or_a_retry_rolls_back() {
     let short = story.gate(json!({ "deploy": id, "timeout": "40s" }));
     assert_eq!(decision(&short), Rollback, "{}", short.why);
 }
+
+#[test]
+fn fix_that_ends_an_outage_gradually_or_at_once_is_promoted() {
+    let mut healthy = Story::new();
+    let usual_time = seconds(&healthy.deploy(json!({ "version": "2" })));
+
+    for is_gradual in [false, true] {
+        let mut story = after_rejected(("2", Dead));
+        if is_gradual {
+            story.serve_after(20_000, &[("2", Dead), ("3", Fast), ("3", Fast)]);
+            story.serve_after(85_000, &[("3", Fast)]);
+        } else {
+            story.serve_after(5000, &[("3", Fast)]);
+        }
+
+        let gate = story.deploy(json!({ "version": "3" }));
+        assert_eq!(decision(&gate), Promote, "{}", gate.why);
+        assert!(is_gradual || seconds(&gate) == usual_time);
+    }
+}
+
+#[test]
+fn slow_calls_just_after_the_last_answer_of_the_replaced_release_do_not_count() {
+    let mut story = after_rejected(("2", Slow));
+    story.serve(&[("2", Slow), ("3", Fast)]);
+    // By chance, only tool calls reach the old pool.
+    story.serve_after(60_000, &[("3", Slow)]);
+    story.serve_after(85_000, &[("3", Fast)]);
+
+    let gate = story.deploy(json!({ "version": "3" }));
+    assert_eq!(decision(&gate), Promote, "{}", gate.why);
+    assert_eq!(gate.evidence.latency.unwrap().bad, 0);
+}
