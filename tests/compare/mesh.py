@@ -91,10 +91,10 @@ class Mesh:
                 html: str = reply.read().decode()
         return html
 
-    def try_cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def try_cli(self, *arguments: str, timeout: float = 120) -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"PARALLAX_API": API, "PARALLAX_API_KEY_FILE": str(KEY_FILE)}
         command = [str(self._binaries / "parallax"), *arguments]
-        return subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment, check=False)
+        return subprocess.run(command, capture_output=True, text=True, timeout=timeout, env=environment, check=False)
 
     def cli(self, words: str) -> str:
         """Runs a command that must succeed, and returns its output."""

@@ -64,6 +64,7 @@ def measure(scene: Scene, result: Result) -> None:
     events += [(change.at, f"{change.monitor} is {change.verdict}") for change in scene.transitions()]
     marks = ((began, "the fault begins"), (scene.repaired_at, "the fault is repaired"))
     events += [(at, text) for at, text in marks if at is not None]
+    events += scene.notes
     result.timeline = [f"{at:4.0f} s  {text}" for at, text in sorted(events)]
 
 

@@ -56,6 +56,8 @@ class Scene:
         self.failed_at: float | None = None
         self.repaired_at: float | None = None
         self.exit_statuses: list[int] = []
+        # Further lines of the timeline, with their times.
+        self.notes: list[tuple[float, str]] = []
 
     @property
     def server(self) -> Server:

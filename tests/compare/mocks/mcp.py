@@ -12,6 +12,7 @@ from typing import Any
 from mocks.limiters import Headers, Limiter
 from mocks.web import Handler, Json
 
+MODERN_REVISION = "2026-07-28"
 STREAM_SECONDS = 15
 # A busy machine must not delay a session's first list past the change, so the delay starts with that
 # list. A client that only waits gets the change this much later.
@@ -44,6 +45,10 @@ class Server:
     """Speaks either revision 2026-07-28, or with `is_legacy` 2025-11-25 with sessions."""
 
     is_legacy: bool = False
+    # Makes a modern server also speak 2025-11-25, without sessions and with these tools.
+    legacy_tools: list[Json] | None = None
+    # Servers and their weights. Each request reaches one at random, which supplies the latency and the result.
+    pools: Sequence[tuple["Server", float]] = ()
     version: str = "1.0"
     tools: list[Json] = field(default_factory=lambda: [tool()])
     # Replaces `tools` early in each session of a legacy server.
@@ -78,6 +83,13 @@ class Server:
     def record_failure(self) -> None:
         self.first_failure = self.first_failure or time.monotonic()
 
+    def choose_pool(self) -> "Server":
+        if not self.pools:
+            return self
+        servers, weights = zip(*self.pools, strict=True)
+        chosen: Server = random.choices(servers, weights)[0]
+        return chosen
+
     def open_session(self) -> str:
         delay = self.delays[self.session_count % len(self.delays)]
         self.session_count += 1
@@ -86,18 +98,21 @@ class Server:
         self.sessions[session_id] = Session(delay, time.monotonic() + delay + LIST_GRACE_SECONDS)
         return session_id
 
-    def answer(self, method: str, session_id: str) -> Json | None:
+    def answer(self, method: str, session_id: str, revision: str) -> Json | None:
         """Returns a method's result, or `None` if the server does not have the method."""
         info = {"name": "mock", "version": self.version}
+        is_legacy = self.is_legacy or (self.legacy_tools is not None and revision != MODERN_REVISION)
         result: Json
-        match method, self.is_legacy:
+        match method, is_legacy:
             case "initialize", True:
                 capabilities = {"tools": {"listChanged": self.later_tools is not None}}
                 result = {"protocolVersion": "2025-11-25", "capabilities": capabilities, "serverInfo": info}
             case "server/discover", False:
-                result = {"supportedVersions": ["2026-07-28"], "capabilities": {"tools": {}}}
+                result = {"supportedVersions": [MODERN_REVISION], "capabilities": {"tools": {}}}
             case "ping", True:
                 result = {}
+            case "tools/list", True if self.legacy_tools is not None:
+                result = {"tools": self.legacy_tools}
             case "tools/list", _:
                 result = {"tools": self._list_tools(self.sessions.get(session_id))}
             case "tools/call", _:
@@ -105,7 +120,7 @@ class Server:
             case _:
                 return None
 
-        if self.is_legacy:
+        if is_legacy:
             return result
         meta = {"io.modelcontextprotocol/serverInfo": info}
         return result | {"resultType": "complete", "ttlMs": 0, "cacheScope": "private", "_meta": meta}
@@ -170,8 +185,9 @@ class McpHandler(Handler):
         if server.on_request:
             server.on_request(self.client_address[0])
 
+        pool = server.choose_pool()
         is_call = request.get("method") == "tools/call"
-        self._delay(server, request["params"]["name"] if is_call else request.get("method", ""))
+        self._delay(pool, request["params"]["name"] if is_call else request.get("method", ""))
         self.timing.calls += is_call
 
         headers: Headers = {}
@@ -186,10 +202,10 @@ class McpHandler(Handler):
             return self.reply(202, "", headers)
 
         envelope = {"jsonrpc": "2.0", "id": request["id"]}
-        result = server.answer(request["method"], self.session_id)
+        result = pool.answer(request["method"], self.session_id, self.headers.get("MCP-Protocol-Version", ""))
         if result is None:
             return self.reply(400, envelope | {"error": {"code": -32601, "message": "Method not found"}}, headers)
-        if request["method"] == "initialize":
+        if request["method"] == "initialize" and server.is_legacy:
             headers["Mcp-Session-Id"] = server.open_session()
         return self.reply(200, envelope | {"result": result}, headers)
 
