@@ -127,6 +127,11 @@ deploy/kustomize/generate.sh --check
 grep -rlx 'kind: Kustomization' deploy --include kustomization.yaml | while read -r file; do
   quietly kustomize build "${file%/*}"
 done
+# Flux runs the Job again only if its manifest changes, so a new image tag must reach it.
+cp -r deploy/gitops "$work/gitops"
+sed -i -E '/newTag:/s/[0-9]+(\.[0-9]+){2}/9.9.9/' "$work/gitops/release/kustomization.yaml"
+quietly kustomize build "$work/gitops/flux/verify"
+output_has "app.kubernetes.io/version: 9.9.9"
 # No overlay uses this component.
 mkdir "$work/gateway"
 kustomize=$(realpath --relative-to "$work/gateway" deploy/kustomize)
