@@ -56,6 +56,7 @@ mod soak;
 mod status_pages;
 mod takeover;
 mod tool_choice;
+mod traffic_shift;
 mod transition_feed;
 mod unwatched;
 mod upkeep;
