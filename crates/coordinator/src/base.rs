@@ -3,8 +3,8 @@
 pub(crate) mod burst_queue;
 pub(crate) mod client_addr;
 pub(crate) mod clock;
-pub(crate) mod external_url;
 pub(crate) mod eras;
+pub(crate) mod external_url;
 pub(crate) mod gate_slots;
 pub(crate) mod latencies;
 pub(crate) mod limits;
