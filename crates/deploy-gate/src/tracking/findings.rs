@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::{GateBaseline, GateFindings, GateLatency, GateVersion};
+use api_types::internal::{GateBaseline, GateDetail, GateFindings, GateLatency, GateVersion};
 use assessment::internal::names;
 use model::CheckId;
 use serde::{Deserialize, Serialize};
@@ -119,8 +119,9 @@ pub(super) fn is_version_of(version: &str, name: &str) -> bool {
     plain(version) == plain(name)
 }
 
-/// Returns the sentences that follow the reason for a decision about `version`.
-pub(super) fn describe(findings: &GateFindings, version: Option<&str>) -> Vec<String> {
+/// Returns the sentences that follow the reason for a gate's decision.
+pub(super) fn describe(gate: &GateDetail) -> Vec<String> {
+    let (findings, version) = (&gate.findings, gate.version.as_deref());
     let degraded = (findings.degraded > 0).then(|| {
         let checks = Vec::from_iter(
             findings
@@ -155,7 +156,9 @@ pub(super) fn describe(findings: &GateFindings, version: Option<&str>) -> Vec<St
             latency.region, latency.p95_ms, latency.limit_ms
         )
     });
-    let baseline = findings.baseline.as_ref();
+    // A baseline with too few probes for the test of latency can still show a changed tool.
+    let was_compared = gate.evidence.latency.is_some() || tools.is_some();
+    let baseline = findings.baseline.as_ref().filter(|_| was_compared);
     let baseline = baseline.and_then(|baseline| describe_baseline(baseline, typical));
 
     let sentences = [

@@ -40,7 +40,7 @@ impl Watch {
         if decision == Decision::Rollback && errors.rollback_progress >= 1.0 {
             sentences.extend(self.harms.describe(errors.bad).map(str::to_owned));
         }
-        sentences.extend(findings::describe(&gate.findings, gate.version.as_deref()));
+        sentences.extend(findings::describe(gate));
 
         if !gate.excluded_agents.is_empty() {
             let agents = names(&gate.excluded_agents, "agents");

@@ -221,6 +221,7 @@ fn short_releases_add_up_to_a_baseline_and_a_first_deploy_has_none() {
         story.serve(&[("1", Slow)]);
         let gate = story.deploy(json!({ "version": "7" }));
         assert_eq!(decision(&gate), if is_tested { Rollback } else { Promote });
+        assert_eq!(gate.why.contains("The baseline is"), is_tested);
         assert_eq!(gate.why.contains("Latency was not tested"), !is_tested);
     }
 }
