@@ -81,6 +81,9 @@ impl MonitorStates {
         let since = running_since.map(|wall| self.clock.monotonic(wall));
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
             handle_deploy(&mut entry.evaluator, since, self.clock.ms(now));
+            if since.is_none() {
+                entry.contract.handle_finished_deploy();
+            }
         }
     }
 

@@ -18,6 +18,8 @@ const GAPS_TO_END: u64 = 10;
 const FIRST_GAP: u64 = 11;
 /// The longest gap that continues an alternation, and the most probes that one agent may miss the list.
 const MAX_GAP: u64 = 150;
+/// The probes without a return that end an alternation once a deploy or a rollback has finished.
+const GAP_AFTER_DEPLOY: u64 = 12;
 
 /// What a tool list means for the contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +51,8 @@ pub(super) struct Alternation {
     gaps: u64,
     /// The number of probes since an agent first left the list, or last returned to it.
     gap: u64,
+    /// The gap that ends the alternation, unless the usual gap gives a shorter one.
+    max_gap: u64,
 }
 
 impl Alternation {
@@ -64,6 +68,7 @@ impl Alternation {
             returns: 0,
             gaps: 0,
             gap: 0,
+            max_gap: MAX_GAP,
         }
     }
 
@@ -85,6 +90,7 @@ impl Alternation {
         };
         if is_seen && *missed > 0 && self.has_left {
             self.returns += 1;
+            self.max_gap = MAX_GAP;
             self.gaps += std::mem::take(&mut self.gap);
         } else if !is_seen && *missed == 0 && !self.has_left {
             self.has_left = true;
@@ -95,7 +101,7 @@ impl Alternation {
 
     fn has_ended(&self) -> bool {
         let limit = GAPS_TO_END * (self.gaps + FIRST_GAP) / (self.returns + 1);
-        self.gap >= limit.min(MAX_GAP)
+        self.gap >= limit.min(self.max_gap)
     }
 }
 
@@ -105,6 +111,13 @@ impl Contract {
         let before = self.alternating_drift();
         self.track_alternation(agent, generation);
         before != self.alternating_drift()
+    }
+
+    /// Records that a deploy has finished, which has probably ended the mix.
+    pub(in super::super) fn handle_finished_deploy(&mut self) {
+        if let Some(state) = &mut self.alternation {
+            state.max_gap = state.max_gap.min(state.gap + GAP_AFTER_DEPLOY);
+        }
     }
 
     fn track_alternation(&mut self, agent: &str, generation: u64) {

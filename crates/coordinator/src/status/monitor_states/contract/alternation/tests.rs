@@ -124,6 +124,20 @@ fn rollback_ends_an_alternation() {
 }
 
 #[test]
+fn recorded_rollback_ends_an_alternation_sooner_unless_the_mix_continues() {
+    for (percent, expected) in [(0, '.'), (50, 'D')] {
+        let mut mesh = Mesh::new(1);
+        assert!(mesh.run(10, 100).ends_with('D'));
+        mesh.contract.handle_finished_deploy();
+        let rounds = mesh.run(percent, 60);
+        assert!(
+            rounds[5..].chars().all(|round| round == expected),
+            "{rounds}"
+        );
+    }
+}
+
+#[test]
 fn approval_during_an_alternation_ends_the_degradation_at_once() {
     for percent in [10, 50, 90] {
         let mut mesh = Mesh::new(1);
