@@ -22,6 +22,8 @@ use super::server::Server;
 const REGULAR_INTERVAL: Ms = 60_000;
 const GATE_INTERVAL: Ms = 5000;
 const RETENTION: Ms = 48 * 3_600_000;
+/// The fingerprint of the list that lacks a tool.
+const SHORTER_LIST: &str = "shorter";
 
 /// What an agent's latest probes have shown.
 #[derive(Debug, Clone, Copy, Default)]
@@ -112,7 +114,11 @@ impl Mesh {
                     .core
                     .interrupt("A later deploy has started.", self.now);
             }
-            watch.tick(&self.observe(), &self.history, self.now);
+            let mut seen = self.observe();
+            if let Some(change) = &mut seen.breaking_change {
+                change.is_new = watch.replaced_tool_lists().all(|list| list != SHORTER_LIST);
+            }
+            watch.tick(&seen, &self.history, self.now);
         }
 
         self.next_round = self.now;
@@ -148,7 +154,7 @@ impl Mesh {
             for probe in probes.take_while(|probe| probe.started < range.end) {
                 let agent = &self.fleet.agents[probe.agent].name;
                 if let Some(lacks_tool) = probe.lacks_tool {
-                    let fingerprint = if lacks_tool { "shorter" } else { "pinned" };
+                    let fingerprint = if lacks_tool { SHORTER_LIST } else { "pinned" };
                     reader.handle_tool_list(agent, probe.started, fingerprint);
                 }
                 reader.handle_probe(PastProbe {
@@ -175,7 +181,7 @@ impl Mesh {
             }),
             breaking_change: self.breaking_since.map(|since| BreakingChange {
                 since,
-                tools: Vec::new(),
+                ..BreakingChange::default()
             }),
             ..Observation::default()
         }

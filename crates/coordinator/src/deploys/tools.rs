@@ -32,26 +32,41 @@ impl Deploys {
             return Ok(None);
         }
 
-        let accepted_lists = BTreeSet::from_iter(watch.accepted_tool_lists());
+        let accepted_list = watch.accepted_tool_list();
         let mut changes = Changes::new();
         let mut has_unknown_changes = false;
         for group in contract.groups() {
             let list = group.fingerprint.unwrap_or_default();
-            if group.class == Some(ChangeClass::Breaking) && !accepted_lists.contains(list) {
+            if group.class == Some(ChangeClass::Breaking) && accepted_list != Some(list) {
                 let found = self.changes_in(monitor, contract, list).await?;
                 has_unknown_changes |= found.is_none();
                 changes.extend(found.unwrap_or_default());
             }
         }
-        for list in accepted_lists {
+        if let Some(list) = accepted_list {
             let accepted = self.changes_in(monitor, contract, list).await?;
             changes = &changes - &accepted.unwrap_or_default();
         }
 
-        let is_breaking = has_unknown_changes || !changes.is_empty();
+        if changes.is_empty() && !has_unknown_changes {
+            return Ok(None);
+        }
+
+        let mut new = changes.clone();
+        for list in watch.replaced_tool_lists() {
+            match self.changes_in(monitor, contract, list).await? {
+                Some(inherited) => new = &new - &inherited,
+                None => new.clear(),
+            }
+        }
+
         let mut tools = Vec::from_iter(changes.into_iter().filter_map(|(tool, _)| tool));
         tools.dedup();
-        Ok(is_breaking.then_some(BreakingChange { since, tools }))
+        Ok(Some(BreakingChange {
+            since,
+            is_new: !new.is_empty(),
+            tools,
+        }))
     }
 
     /// Returns the changes from the contract to `list`, or `None` if not all of them are known.

@@ -34,6 +34,8 @@ pub struct Baseline {
     pub(super) origin: Option<GateBaseline>,
     pub(super) tools: AcceptedTools,
     pub(super) replaced: Option<Replaced>,
+    /// The tool lists that agents have seen between the baseline and the deploy.
+    pub(super) replaced_lists: BTreeSet<String>,
     /// Whether the latest gate of the same release did not promote it.
     pub(super) is_retry: bool,
 }
@@ -58,8 +60,8 @@ impl Baseline {
 pub(super) struct AcceptedTools {
     /// When the release stopped serving.
     pub(super) until: Ms,
-    /// The fingerprints of the lists that the agents saw last.
-    pub(super) lists: BTreeSet<String>,
+    /// The fingerprint of the list that its agents saw steadily at the end.
+    pub(super) list: Option<String>,
 }
 
 /// How probes usually end.

@@ -86,7 +86,7 @@ impl Tally {
             Vec::from_iter(self.versions.iter().map(|(version, probes)| GateVersion {
                 version: version.clone(),
                 probes: *probes,
-                share: (1000.0 * *probes as f64 / self.answers as f64).round() / 1000.0,
+                share: (1e4 * *probes as f64 / self.answers as f64).round() / 1e4,
             }));
         versions.sort_by_key(|version| Reverse(version.probes));
 
@@ -200,7 +200,7 @@ fn describe_versions(findings: &GateFindings, own: Option<&str>) -> Option<Strin
         several => {
             let named = several.iter().take(MAX_NAMED_VERSIONS);
             let mut parts = Vec::from_iter(named.map(|seen| {
-                let percent = (seen.share * 100.0).round().clamp(1.0, 99.0);
+                let percent = (seen.share * 100.0).round_ties_even().clamp(1.0, 99.0);
                 format!("{} ({percent}%)", seen.version)
             }));
             if several.len() > MAX_NAMED_VERSIONS {

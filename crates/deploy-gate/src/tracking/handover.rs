@@ -9,17 +9,16 @@ use crate::excuse::{Excuse, Symptoms};
 use crate::former_versions::without_prefix;
 use crate::text;
 
-/// What was wrong with a release.
+/// What was wrong with the probes of a release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Fault {
     Errors,
     Slowness,
-    Tools,
     Widgets,
 }
 
-/// The release that a deploy replaces, if it has faults that the accepted release did not have.
+/// The release that a deploy replaces, if it is not the accepted one.
 ///
 /// One probe's requests can reach both releases, so it excuses a time and not single probes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -56,9 +55,12 @@ impl Predecessor {
         }
     }
 
-    /// Returns `None` if there is nothing to excuse.
-    pub(super) fn with_faults(self, faults: BTreeSet<Fault>) -> Option<Self> {
-        (!faults.is_empty()).then_some(Self { faults, ..self })
+    pub(super) fn with_faults(self, faults: BTreeSet<Fault>) -> Self {
+        Self { faults, ..self }
+    }
+
+    pub(super) fn has_faults(&self) -> bool {
+        !self.faults.is_empty()
     }
 
     /// Records the version in a probe. Returns `true` if both releases may have answered the probes

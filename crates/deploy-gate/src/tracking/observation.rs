@@ -52,6 +52,8 @@ pub enum Interruption {
 pub struct BreakingChange {
     /// Since when agents have seen it.
     pub since: Ms,
+    /// Whether it is known to go beyond [the replaced lists](super::Watch::replaced_tool_lists).
+    pub is_new: bool,
     /// The names of the tools that it affects, as far as they are known.
     pub tools: Vec<String>,
 }
@@ -70,7 +72,7 @@ pub struct Observation {
     /// The outage or the lockout that the monitor's assessment shows.
     pub downtime: Option<Downtime>,
     /// The breaking change of the tool list, unless the monitor ignores it or
-    /// [the accepted lists](super::Watch::accepted_tool_lists) have it too.
+    /// [the accepted list](super::Watch::accepted_tool_list) has it too.
     pub breaking_change: Option<BreakingChange>,
     /// The latest failure of a probe, with its start.
     pub failure: Option<(Ms, String)>,

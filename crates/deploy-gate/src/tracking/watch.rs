@@ -152,10 +152,11 @@ impl Watch {
         let Baseline {
             usual, replaced, ..
         } = baseline;
-        self.predecessor = replaced.and_then(|replaced| replaced.judge(&usual, self.core.spec()));
+        self.predecessor = replaced.map(|replaced| replaced.judge(&usual, self.core.spec()));
         self.tally.baseline = baseline.origin;
         self.is_retry = baseline.is_retry;
         self.tools.accepted = Some(baseline.tools);
+        self.tools.replaced_lists = baseline.replaced_lists;
 
         self.baseline = Some(usual.p95s);
         self.core.usual_refusals = usual.refusals;
@@ -227,10 +228,10 @@ impl Watch {
             self.observe_predecessor(now);
             self.observe_monitor(seen, now);
             self.observe_repair(seen, now);
-            self.update_excuses(now);
 
             self.core.doubts.clear();
             self.observe_tools(seen, now);
+            self.update_excuses(now);
             self.observe_eras(seen);
             self.observe_widgets(seen, now);
             self.observe_schedule(seen, now);

@@ -30,6 +30,13 @@ pub(super) struct Period {
 }
 
 impl Period {
+    pub(super) fn limits(&self) -> (Ms, Ms) {
+        (
+            self.spans.first().map_or(self.end, |span| span.start),
+            self.end,
+        )
+    }
+
     /// Returns the time before a deploy, except for that of the gates that rolled back.
     pub(super) fn before(deployed: Ms, history: &History) -> Self {
         let gates = history.gates.iter();
@@ -60,6 +67,8 @@ impl Period {
 pub(super) struct Plan {
     /// The accepted releases, in the order in which the baseline uses them.
     pub(super) periods: Vec<Period>,
+    /// The release that the gate's own withdraws, if it was accepted until then.
+    pub(super) withdrawn: Option<Period>,
     pub(super) deployed: Ms,
     /// When the first attempt of the gate's release began.
     pub(super) own_start: Ms,
@@ -93,7 +102,11 @@ impl Plan {
         // A release that returns is compared with its own earlier time first.
         let mut order = Vec::from_iter((0..=own).rev());
         order.sort_by_key(|index| !tenures.0[*index].is_same_release(own_tenure));
-        let periods = order.into_iter().filter_map(|index| planner.period(index));
+        let periods = order
+            .into_iter()
+            .filter_map(|index| planner.accepted_period(index));
+        let mut periods = Vec::from_iter(periods.take(MAX_PERIODS));
+        periods.extend(planner.earlier_builds());
 
         let earlier_gates = history.gates.iter().filter(|gate| gate.id < watch.gate.id);
         let previous_gate = earlier_gates.max_by_key(|gate| gate.id).map(|gate| {
@@ -104,7 +117,8 @@ impl Plan {
 
         let earlier = tenures.0[..own].iter();
         Self {
-            periods: periods.take(MAX_PERIODS).collect(),
+            periods,
+            withdrawn: planner.period_before_return(),
             deployed: watch.deployed_ms,
             own_start: own_tenure.start().min(watch.deployed_ms),
             earlier_names: earlier
@@ -131,9 +145,34 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     /// Returns the period of the tenure at `index`, unless it is not accepted.
-    fn period(&self, index: usize) -> Option<Period> {
+    fn accepted_period(&self, index: usize) -> Option<Period> {
+        self.period(index, self.accepted_spans(index))
+    }
+
+    /// Returns the promoted attempts of the gate's own release, as a last resort. A pipeline may
+    /// give every build the same name, and its latency would otherwise go untested.
+    fn earlier_builds(&self) -> Option<Period> {
+        let own = self.tenures.0.len() - 1;
+        if !self.accepted_spans(own).is_empty() {
+            return None;
+        }
+        self.period(
+            own,
+            self.spans(own, self.deployed, |attempt| attempt.is_promoted()),
+        )
+    }
+
+    fn period_before_return(&self) -> Option<Period> {
+        let own = self.tenures.0.len() - 1;
+        let previous = own.checked_sub(1).filter(|previous| {
+            self.tenures.is_return(own)
+                && (self.tenures.is_approved(*previous) || self.tenures.has_served_a_day(*previous))
+        })?;
+        self.period(previous, self.spans(previous, self.deployed, |_| true))
+    }
+
+    fn period(&self, index: usize, spans: Vec<Range<Ms>>) -> Option<Period> {
         let tenure = &self.tenures.0[index];
-        let spans = self.accepted_spans(index);
         let end = spans.last()?.end;
 
         let names = tenure.names();
@@ -163,13 +202,27 @@ impl Planner<'_> {
             (true, false) => (false, self.deployed),
             (false, _) => (self.tenures.is_approved(index), self.deployed),
         };
-        // A name such as `latest` can stand for many builds, so each attempt counts by itself.
+        // A name such as `latest` can stand for many builds, so each attempt then counts by itself.
         let has_served_a_day = tenure.end().min(until) >= tenure.start() + ACCEPTED_AFTER;
+        let has_several_builds = is_own && tenure.attempts.iter().any(Attempt::may_be_own_build);
 
-        let attempts = tenure.attempts.iter().filter(|attempt| {
-            !self.withdrawn[index]
-                && (is_approved || has_served_a_day && attempt.is_accepted_alone())
-        });
+        self.spans(index, until, |attempt| {
+            let counts_alone =
+                (has_served_a_day || has_several_builds) && attempt.is_accepted_alone();
+            !self.withdrawn[index] && (is_approved || counts_alone)
+        })
+    }
+
+    fn spans(
+        &self,
+        index: usize,
+        until: Ms,
+        is_used: impl Fn(&Attempt<'_>) -> bool,
+    ) -> Vec<Range<Ms>> {
+        let attempts = self.tenures.0[index]
+            .attempts
+            .iter()
+            .filter(|attempt| is_used(attempt));
         let spans = attempts.map(|attempt| self.settled_at(index, attempt)..attempt.end.min(until));
         spans
             .filter(|span| index == 0 || !span.is_empty())

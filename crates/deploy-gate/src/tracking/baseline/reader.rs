@@ -1,6 +1,6 @@
 //! Asks for the probes of one period after another, until a baseline has enough.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use api_types::Time;
@@ -15,6 +15,10 @@ use crate::{Ms, text};
 
 /// An agent repeats an unchanged version or tool list only this often, so each read begins earlier.
 const REPEAT_INTERVAL: Ms = 3_600_000;
+/// Number of the latest sightings whose tool lists count as those of the replaced release.
+const MAX_REPLACED_SIGHTINGS: usize = 32;
+/// A withdrawn release whose p95 is this many times as high shows that probes have become slower.
+const MIN_SLOWDOWN_SINCE: f64 = 1.15;
 
 /// What the latest range was requested for.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +26,8 @@ enum Stage {
     Start,
     /// The period with this index.
     Period(usize),
+    /// The release that a rollback withdraws.
+    Withdrawn,
     /// The time from the end of the baseline, which is this, to the deploy.
     Gap(Ms),
     Done,
@@ -39,7 +45,9 @@ pub struct BaselineReader {
     found: Vec<(Period, Samples)>,
     /// The first period that shows the accepted tools. It need not have probes.
     tools: Option<AcceptedTools>,
+    withdrawn: Option<(Period, Samples)>,
     replaced: Option<Replaced>,
+    replaced_lists: BTreeSet<String>,
 }
 
 impl BaselineReader {
@@ -67,7 +75,9 @@ impl BaselineReader {
             reading: Samples::default(),
             found: Vec::new(),
             tools: None,
+            withdrawn: None,
             replaced: None,
+            replaced_lists: BTreeSet::new(),
         }
     }
 
@@ -92,10 +102,14 @@ impl BaselineReader {
             Stage::Start => self.period_or_gap(0),
             Stage::Period(index) => {
                 if self.add_period(index, samples) {
-                    self.gap()
+                    self.withdrawn_or_gap()
                 } else {
                     self.period_or_gap(index + 1)
                 }
+            }
+            Stage::Withdrawn => {
+                self.add_withdrawn(samples);
+                self.gap()
             }
             Stage::Gap(from) => {
                 self.add_gap(from, samples);
@@ -105,13 +119,8 @@ impl BaselineReader {
         };
 
         let (start, end) = match self.stage {
-            Stage::Period(index) => {
-                let period = &self.plan.periods[index];
-                (
-                    period.spans.first().map_or(period.end, |span| span.start),
-                    period.end,
-                )
-            }
+            Stage::Period(index) => self.plan.periods[index].limits(),
+            Stage::Withdrawn => self.plan.withdrawn.as_ref()?.limits(),
             Stage::Gap(from) => (from, self.plan.deployed),
             Stage::Start | Stage::Done => return None,
         };
@@ -122,16 +131,30 @@ impl BaselineReader {
     /// Returns the baseline.
     #[must_use]
     pub fn finish(self) -> Baseline {
+        let periods = || self.found.iter().map(|(_, samples)| samples);
+        let mut usual = Usual::of(&Vec::from_iter(periods()));
+        let mut source = self.found.first();
+
+        // A back end or an edit of the monitor may have slowed every release since the restored one ran.
+        if let Some((_, withdrawn)) = &self.withdrawn {
+            let recent = Usual::of(&Vec::from_iter([withdrawn].into_iter().chain(periods()))).p95s;
+            let slower = usual.p95s.iter().filter(|(agent, p95)| {
+                recent
+                    .get(*agent)
+                    .is_some_and(|recent| *recent > p95.mul_f64(MIN_SLOWDOWN_SINCE))
+            });
+            if 2 * slower.count() > usual.p95s.len() {
+                usual.p95s = recent;
+                source = self.withdrawn.as_ref();
+            }
+        }
+
         Baseline {
-            usual: Usual::of(&Vec::from_iter(
-                self.found.iter().map(|(_, samples)| samples),
-            )),
-            origin: self
-                .found
-                .first()
-                .and_then(|(period, samples)| origin(period, samples)),
+            usual,
+            origin: source.and_then(|(period, samples)| origin(period, samples)),
             tools: self.tools.unwrap_or_default(),
             replaced: self.replaced,
+            replaced_lists: self.replaced_lists,
             is_retry: self.plan.is_retry,
         }
     }
@@ -139,6 +162,14 @@ impl BaselineReader {
     fn period_or_gap(&self, index: usize) -> Stage {
         if index < self.plan.periods.len() {
             Stage::Period(index)
+        } else {
+            self.withdrawn_or_gap()
+        }
+    }
+
+    fn withdrawn_or_gap(&self) -> Stage {
+        if self.plan.withdrawn.is_some() {
+            Stage::Withdrawn
         } else {
             self.gap()
         }
@@ -183,6 +214,15 @@ impl BaselineReader {
         counts.into_values().all(has_enough)
     }
 
+    fn add_withdrawn(&mut self, mut samples: Samples) {
+        if let Some(period) = self.plan.withdrawn.take() {
+            samples.keep_spans(&period.spans, period.end);
+            samples.keep_own_version(&period);
+            samples.keep_last_hours();
+            self.withdrawn = Some((period, samples));
+        }
+    }
+
     /// Finds out what has answered since the baseline.
     fn add_gap(&mut self, from: Ms, mut samples: Samples) {
         let deployed = self.plan.deployed;
@@ -201,6 +241,10 @@ impl BaselineReader {
             self.found.insert(0, (period.clone(), restored));
         }
 
+        let sightings = samples.lists.iter().rev().take(MAX_REPLACED_SIGHTINGS);
+        self.replaced_lists = sightings
+            .map(|sighting| sighting.fingerprint.clone())
+            .collect();
         let accepted = self.found.first().map(|(_, accepted)| accepted);
         self.replaced = Replaced::find(&self.plan, from, accepted, samples);
     }

@@ -20,7 +20,6 @@ pub(in crate::tracking) struct Replaced {
     /// It has no faults yet, because they depend on the gate's rules.
     predecessor: Predecessor,
     probes: Vec<Sample>,
-    has_other_tools: bool,
 }
 
 impl Replaced {
@@ -52,14 +51,6 @@ impl Replaced {
         let first = gap.probes.iter().position(is_replaced)?;
         let last = gap.probes.iter().rposition(is_replaced)?;
 
-        let accepted_lists = accepted.map(Samples::tools).unwrap_or_default().lists;
-        let mut sightings = gap
-            .lists
-            .iter()
-            .filter(|sighting| sighting.at < plan.own_start);
-        let has_other_tools =
-            sightings.any(|sighting| !accepted_lists.contains(&sighting.fingerprint));
-
         let mut named = versions.clone();
         named.retain(|version| names.contains(version) && !plan.own_names.is_empty());
         let mut bystanders = accepted_versions;
@@ -67,12 +58,11 @@ impl Replaced {
         Some(Self {
             predecessor: Predecessor::new(versions, named, bystanders),
             probes: gap.probes.drain(first..=last).collect(),
-            has_other_tools,
         })
     }
 
-    /// Returns the release with the faults that it has by the gate's rules, unless it has none.
-    pub(in crate::tracking) fn judge(self, usual: &Usual, rules: &GateSpec) -> Option<Predecessor> {
+    /// Returns the release with the faults that it has by the gate's rules.
+    pub(in crate::tracking) fn judge(self, usual: &Usual, rules: &GateSpec) -> Predecessor {
         let (mut failed, mut slow) = (Count::default(), Count::default());
         for probe in &self.probes {
             let has_new_harm = probe.harms.iter().any(|check| !usual.harms.contains(check));
@@ -98,7 +88,6 @@ impl Replaced {
                 exceeds(failed, rules.error_rate.unwrap_or_default().acceptable),
             ),
             (Fault::Slowness, exceeds(slow, Shares::SLOW.acceptable)),
-            (Fault::Tools, self.has_other_tools),
             (
                 Fault::Widgets,
                 widgets.any(|widget| widget.state == WidgetState::Broken),

@@ -23,6 +23,8 @@ const MAX_MARKER_DELAY: Ms = 30 * 60_000;
 const ROUNDS_BEFORE_ANSWER: usize = 2;
 /// A single tool list from that release would accept its changes, so lists need a wider margin.
 const PROBES_BEFORE_LIST: usize = 12;
+/// The end of a period that shows its tool lists.
+const STEADY_TIME: Ms = 10 * 60_000;
 
 /// A scheduled probe from before a gate.
 #[derive(Debug)]
@@ -212,18 +214,38 @@ impl Samples {
         BTreeSet::from_iter(versions).into_iter().cloned().collect()
     }
 
+    /// Returns the list that over three quarters of the last minutes' probes saw. A list that
+    /// alternates with another may be that of the next release.
     pub(super) fn tools(&self) -> AcceptedTools {
-        let sightings = self
+        let mut sightings = self
             .lists
             .iter()
-            .filter(|sighting| sighting.at < self.until);
-        let by_agent = sightings.map(|sighting| (&sighting.agent, &sighting.fingerprint));
+            .filter(|sighting| sighting.at < self.until)
+            .peekable();
+        let mut current = BTreeMap::<&str, &str>::new();
+        let mut seen = Vec::new();
+        for probe in self
+            .probes
+            .iter()
+            .filter(|probe| probe.started + STEADY_TIME >= self.until)
+        {
+            while let Some(sighting) = sightings.next_if(|sighting| sighting.at <= probe.started) {
+                current.insert(&sighting.agent, &sighting.fingerprint);
+            }
+            seen.extend(current.get(probe.agent.as_str()).copied());
+        }
+        // A period without probes has only the lists that the agents saw last.
+        if seen.is_empty() {
+            current.extend(sightings.map(|sighting| (&*sighting.agent, &*sighting.fingerprint)));
+            seen.extend(current.into_values());
+        }
+
+        seen.sort_unstable();
+        let mut same_lists = seen.chunk_by(|one, next| one == next);
+        let steady = same_lists.find(|same| 4 * same.len() > 3 * seen.len());
         AcceptedTools {
             until: self.until,
-            lists: BTreeMap::from_iter(by_agent)
-                .into_values()
-                .cloned()
-                .collect(),
+            list: steady.map(|same| same[0].to_owned()),
         }
     }
 }

@@ -13,6 +13,8 @@ use crate::tracking::unix_ms;
 
 /// A release that has served for this long is the usual one, whatever its gates decided.
 pub(super) const ACCEPTED_AFTER: Ms = 86_400_000;
+/// The steps of a traffic shift follow each other sooner than this.
+const MIN_TIME_BETWEEN_BUILDS: Ms = 3_600_000;
 /// A controller's marker this close to a pipeline's may report the same deploy under another name.
 const MAX_ECHO_DISTANCE: Ms = 30 * 60_000;
 
@@ -80,6 +82,17 @@ impl<'a> Attempt<'a> {
     /// Returns whether the attempt is accepted when no other attempt of its release is considered.
     pub(super) fn is_accepted_alone(&self) -> bool {
         self.end - self.start >= ACCEPTED_AFTER || self.is_accepted_by(latest(self.gates.iter()))
+    }
+
+    pub(super) fn is_promoted(&self) -> bool {
+        !self.gates.is_empty() && self.is_accepted_by(latest(self.gates.iter()))
+    }
+
+    /// Returns whether the next attempt with this name is probably another build, and not a further step.
+    pub(super) fn may_be_own_build(&self) -> bool {
+        self.name.revision.is_none()
+            && self.is_promoted()
+            && self.end - self.start >= MIN_TIME_BETWEEN_BUILDS
     }
 
     /// Returns whether the attempt has finished, and `decisive` is absent or has promoted it.

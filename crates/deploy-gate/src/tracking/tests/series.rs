@@ -146,6 +146,7 @@ impl Story {
             });
             seen.breaking_change = self.breaking_since.map(|since| BreakingChange {
                 since,
+                is_new: watch.replaced_tool_lists().all(|list| list != "shorter"),
                 tools: vec!["search".to_owned()],
             });
             watch.tick(&seen, &self.log.history, self.log.now);

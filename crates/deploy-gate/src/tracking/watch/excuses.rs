@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Watch;
 use crate::excuse::{Excuse, Symptoms};
 use crate::tracking::Observation;
-use crate::tracking::handover::Fault;
+use crate::tracking::handover::{Fault, Predecessor};
 use crate::{Ms, ms};
 
 /// How long after the warm-up an outage from before the deploy may continue, because the release may be its fix.
@@ -129,11 +129,13 @@ impl Watch {
                        against this release until a minute after the warm-up."
                 .to_owned(),
         });
-        self.core.excuses = self
-            .predecessor_excuse(now)
-            .into_iter()
-            .chain(outage)
-            .collect();
+        let has_faults = self
+            .predecessor
+            .as_ref()
+            .is_some_and(Predecessor::has_faults)
+            || self.has_recent_breaking_change(now);
+        let predecessor = self.predecessor_excuse(now).filter(|_| has_faults);
+        self.core.excuses = predecessor.into_iter().chain(outage).collect();
     }
 
     /// Returns whether the release that is being replaced had this fault, and still answers.
@@ -143,7 +145,7 @@ impl Watch {
             && self.predecessor_excuse(now).is_some()
     }
 
-    fn predecessor_excuse(&self, now: Ms) -> Option<Excuse> {
+    pub(super) fn predecessor_excuse(&self, now: Ms) -> Option<Excuse> {
         if self.core.decision() != Decision::Pending {
             return None;
         }

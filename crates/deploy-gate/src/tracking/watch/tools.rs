@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::Watch;
 use crate::Ms;
 use crate::tracking::baseline::AcceptedTools;
-use crate::tracking::handover::Fault;
 use crate::tracking::{BreakingChange, Observation};
 
 /// What a gate knows about the tools.
@@ -18,6 +17,8 @@ use crate::tracking::{BreakingChange, Observation};
 pub(super) struct Tools {
     /// `None` in a gate that a release up to 0.9.0 started. It accepts every change before its deploy.
     pub(super) accepted: Option<AcceptedTools>,
+    /// The lists that agents saw between the baseline and the deploy.
+    pub(super) replaced_lists: BTreeSet<String>,
     /// Whether the breaking change is older than the deploy, which may be its fix.
     is_inherited: bool,
     /// When the gate last saw the breaking change.
@@ -27,14 +28,15 @@ pub(super) struct Tools {
 }
 
 impl Watch {
-    /// Returns the fingerprints of the baseline's tool lists, whose changes are accepted.
-    pub fn accepted_tool_lists(&self) -> impl Iterator<Item = &str> {
-        let lists = self
-            .tools
-            .accepted
-            .iter()
-            .flat_map(|accepted| &accepted.lists);
-        lists.map(String::as_str)
+    /// Returns the fingerprint of the baseline's tool list, whose changes are accepted.
+    #[must_use]
+    pub fn accepted_tool_list(&self) -> Option<&str> {
+        self.tools.accepted.as_ref()?.list.as_deref()
+    }
+
+    /// Returns the fingerprints of the lists that the deploy replaces, whose changes are not new.
+    pub fn replaced_tool_lists(&self) -> impl Iterator<Item = &str> {
+        self.tools.replaced_lists.iter().map(String::as_str)
     }
 
     /// Reports whether an agent's successful probe left a difference between the eras undecided.
@@ -62,21 +64,25 @@ impl Watch {
                 self.tools.is_inherited |= change.since < self.deployed_ms;
                 self.tools.seen_at = Some(now);
                 let may_be_repaired = self.tools.is_inherited && now < self.core.observe_until();
-                if !may_be_repaired && !self.excuses(Fault::Tools, now) {
+                if change.is_new || !may_be_repaired && self.predecessor_excuse(now).is_none() {
                     self.roll_back_for(change, now);
                 }
             }
         }
 
-        // In mixed traffic, all agents can get the sound list for a moment.
-        let is_recent = |at: Ms| at >= self.core.warmup_until && now < at + self.quiet_time();
-        if self.tools.seen_at.is_some_and(is_recent) && self.core.decision() == Decision::Pending {
+        if self.has_recent_breaking_change(now) && self.core.decision() == Decision::Pending {
             self.core.doubts.push(
                 "The tool list has a breaking change from before this deploy. The gate waits for \
                  it to end."
                     .to_owned(),
             );
         }
+    }
+
+    /// In mixed traffic, all agents can get the sound list for a moment.
+    pub(super) fn has_recent_breaking_change(&self, now: Ms) -> bool {
+        let is_recent = |at: Ms| at >= self.core.warmup_until && now < at + self.quiet_time();
+        self.tools.seen_at.is_some_and(is_recent)
     }
 
     fn roll_back_for(&mut self, change: &BreakingChange, now: Ms) {

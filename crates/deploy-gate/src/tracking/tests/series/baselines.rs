@@ -225,3 +225,59 @@ fn short_releases_add_up_to_a_baseline_and_a_first_deploy_has_none() {
         assert_eq!(gate.why.contains("Latency was not tested"), !is_tested);
     }
 }
+
+#[test]
+fn builds_that_keep_their_name_are_compared_with_each_other() {
+    // The monitor is as old as the name, so there is no other release.
+    let mut story = Story::new();
+    story.probes.clear();
+    assert_eq!(
+        decision(&story.deploy(json!({ "version": "latest", "key": "a" }))),
+        Promote
+    );
+    story.serve(&[("1", Slow)]);
+    assert_eq!(
+        decision(&story.deploy(json!({ "version": "latest", "key": "b" }))),
+        Rollback
+    );
+
+    for (revision, expected) in [(None, Promote), (Some("9f8d111"), Rollback)] {
+        let marker = |key: &str| json!({ "version": "latest", "revision": revision, "key": key });
+        let mut story = Story::new();
+        assert_eq!(decision(&story.deploy(marker("a"))), Promote);
+        story.serve(&[("1", Slow)]);
+        story.wait(2 * HOUR);
+        assert_eq!(decision(&story.deploy(marker("b"))), expected);
+    }
+}
+
+#[test]
+fn rollback_is_not_blamed_for_a_slowdown_of_the_accepted_release_that_it_withdraws() {
+    let mut story = Story::new();
+    assert_eq!(story.release("2", ("2", Fast)), Promote);
+    assert_eq!(story.release("3", ("3", Fast)), Promote);
+    story.serve(&[("3", Slow)]);
+    story.wait(20 * MINUTE);
+
+    story.serve(&[("2", Slow)]);
+    let gate = story.deploy(json!({ "version": "2", "kind": "rollback" }));
+    assert_eq!(decision(&gate), Promote);
+    assert_eq!(
+        gate.findings.baseline.unwrap().release.as_deref(),
+        Some("3")
+    );
+}
+
+#[test]
+fn list_that_alternated_before_the_marker_is_not_accepted() {
+    for minutes in 2..12 {
+        let mut story = Story::new();
+        story.serve(&[("1", Fast), ("1", LacksTool)]);
+        story.wait(minutes * MINUTE);
+
+        let id = story.log.mark(json!({ "version": "2" }));
+        let request = serde_json::from_value(json!({ "monitor": "docs", "deploy": id })).unwrap();
+        let watch = story.start(&request);
+        assert_ne!(watch.accepted_tool_list(), Some("shorter"), "{minutes}");
+    }
+}

@@ -190,3 +190,11 @@ fn slow_calls_just_after_the_last_answer_of_the_replaced_release_do_not_count() 
     assert_eq!(decision(&gate), Promote, "{}", gate.why);
     assert_eq!(gate.evidence.latency.unwrap().bad, 0);
 }
+
+#[test]
+fn canary_is_promoted_beside_a_release_whose_change_was_approved() {
+    let mut story = after_rejected(("2", LacksTool));
+    // After an approval, the list is the pinned one.
+    story.serve(&[("2", Fast), ("3", Fast)]);
+    assert_eq!(decision(&story.deploy(json!({ "version": "3" }))), Promote);
+}
