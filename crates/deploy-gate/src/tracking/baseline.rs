@@ -41,6 +41,13 @@ pub struct Baseline {
 }
 
 impl Baseline {
+    /// Returns the baseline without its latencies, for probes that were not timed.
+    #[must_use]
+    pub fn without_latencies(mut self) -> Self {
+        self.usual.p95s.clear();
+        self
+    }
+
     /// Takes the usual probes from the baseline of another `monitor`. The tools stay those of this one.
     #[must_use]
     pub fn with_probes_of(self, monitor: &str, other: Self) -> Self {

@@ -188,14 +188,14 @@ impl Gates {
                     agent,
                     started: seen.began,
                     outcome: &seen.outcome,
-                    // The histories judge no release by its latency.
-                    took: Duration::from_secs(3600),
+                    took: Duration::ZERO,
                     version: None,
                     widgets: None,
                 });
             }
         }
-        watch.set_baseline(reader.finish());
+        // The histories judge no release by its latency.
+        watch.set_baseline(reader.finish().without_latencies());
         self.history.gates.push(watch.gate.clone());
         self.running.push(watch);
         self.history.gates.last().map(|gate| answer(gate))
