@@ -251,7 +251,10 @@ async fn gate_ends_early_if_its_version_is_replaced_or_it_is_strict_and_has_one_
     until(coordinator, &route, |gate| probes(gate) > 0).await;
     post(coordinator, "deploys", deploy("2")).await;
     let gate = decided(coordinator, &route, "inconclusive").await;
-    assert_eq!(gate["why"], "A later deploy has started.");
+    assert_eq!(
+        gate["why"],
+        "A later deploy has started. The server reported version 1."
+    );
 
     let spec =
         json!({ "url": scene.server.url(), "regions": ["eu"], "policy": { "strict": true } });
