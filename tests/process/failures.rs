@@ -51,7 +51,8 @@ async fn failing_server() -> Receiver {
         let trace = format!("{}{}", ".".repeat(300), format!("\n {DEEP}").repeat(3000));
         let body = match path {
             "/binary" => return (500, "", b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR".to_vec()),
-            "/varied" => ["no slots", "no memory", "no disk", "no lock"][count % 4].to_owned(),
+            // With an even number of texts, probes of two requests could see only half of them.
+            "/varied" => format!("no {}", ["slots", "memory", "disk", "lock", "key"][count % 5]),
             _ => format!("no slots for {path} (request {count})\n{trace}"),
         };
         (500, "x-request-id: r-1\r\nset-cookie: a=b\r\n", body.into())
