@@ -37,14 +37,14 @@ pub(super) fn summary(traces: &[AgentTrace], is_stalled: bool) -> String {
     };
     let (one, other) = (&first.trace, &second.trace);
     let mut parts = Vec::new();
-    if may_be_mtu {
+    if may_be_mtu && one.target != other.target {
+        parts.push(format!(
+            "the server at {} may be hanging: probes from {} time out after connecting to it, and \
+             {} uses another address, {}; if that server works, look for an MTU black hole on the path",
+            one.target, first.agent, second.agent, other.target
+        ));
+    } else if may_be_mtu {
         parts.push(describe_stall(first));
-        if one.target != other.target {
-            parts.push(format!(
-                "{} uses another address, {}, so the server at {} may be hanging instead",
-                second.agent, other.target, one.target
-            ));
-        }
     } else if one.end == TraceEnd::Reached && other.end == TraceEnd::Reached {
         parts.push(if one.target == other.target {
             format!(

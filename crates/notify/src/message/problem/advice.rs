@@ -33,9 +33,9 @@ const ONE_PROVIDER: Inference = Inference {
     observation: "The server works from other providers",
     step: "check the route from this provider, and any firewall rule for its address ranges.",
 };
-const MTU: Inference = Inference {
+const STALL: Inference = Inference {
     observation: "The failing agents can connect",
-    step: "the path may drop only large packets: check its MTU.",
+    step: "the server at their address may hang. If it does not, check the path's MTU.",
 };
 const CACHED: &str = "The agents that still succeed may have cached an earlier answer.";
 const SOME_REFUSED: Inference = Inference {
@@ -275,7 +275,7 @@ fn local_steps(reason: Option<Reason>, advice: Option<Advice>, place: &[Area]) -
         // The usual advice for silence is about the server, which works.
         None | Some(R::TcpTimeout | R::TcpUnreachable) => return vec![path],
         Some(R::TlsTimeout | R::HttpTimeoutHeaders | R::HttpTimeoutBody | R::McpSseStalled) => {
-            return vec![path, Local(MTU)];
+            return vec![path, Local(STALL)];
         }
         Some(R::DnsNxdomain | R::DnsNoData | R::DnsTimeout | R::DnsServfail) => {
             Specific(CACHED.to_owned())

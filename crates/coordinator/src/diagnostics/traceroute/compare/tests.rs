@@ -160,7 +160,8 @@ fn a_stall_suggests_the_mtu_only_if_the_trace_arrives() {
     assert_eq!(summary(&arrived[..1], true), text);
 
     let elsewhere = summary(&pair("203.0.113.7:443", TraceEnd::Reached), true);
-    assert!(elsewhere.ends_with("the server at 203.0.113.7:443 may be hanging instead"));
+    assert!(elsewhere.starts_with("the server at 203.0.113.7:443 may be hanging:"));
+    assert!(elsewhere.contains("another address, 203.0.113.9:443") && elsewhere.contains("MTU"));
     assert!(!summary(&pair(TARGET, TraceEnd::Silent), true).contains("MTU"));
 }
 
