@@ -178,9 +178,11 @@ fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
             page("gate", &format!("/gates/{}", present.running_gate)),
             [1440, 800],
         ),
-        pictured(page("monitor", "/monitors/docs?range=30d"), [1440, 1040]),
+        pictured(page("monitor", "/monitors/docs"), [1440, 900]),
         pictured(status, [960, 1190]),
         page("overview-filtered", "?label=team%3Dplatform"),
+        page("monitor-latency", "/monitors/docs?range=30d"),
+        page("monitor-slow", "/monitors/crm"),
         page("monitor-outage", "/monitors/checkout"),
         page("monitor-regional", "/monitors/search"),
         page("monitor-details", "/monitors/docs?tab=details"),
@@ -204,6 +206,7 @@ fn seeded_pages(site: &Site, present: &Present, images: &Path) -> Vec<Value> {
         page("deploy", &format!("/deploys/{}", present.bad_deploy)),
         page("gate-rollback", &format!("/gates/{}", present.failed_gate)),
         page("slo", "/slos/docs"),
+        page("manual-search", "/manual?q=reverse+proxy"),
     ];
     pages.extend(lists(site));
     pages.extend(forms(site));

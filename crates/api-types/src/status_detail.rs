@@ -34,6 +34,10 @@ pub struct StatusDetail {
     /// The 90th percentile of each region's `latency`, in milliseconds. The JSON has it there.
     #[serde(skip)]
     pub p90_ms: BTreeMap<String, f64>,
+    /// Number of independent agents among all of the monitor's agents, as incidents count them. `witnesses.independent`
+    /// leaves out an agent that the server blocks or that has been faulty for 5 minutes. Coordinators up to release 0.9.0 omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub independent_agents: Option<u32>,
     /// The share of probes that fail. Present only while the verdict is about a target that fails
     /// some of its probes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -144,6 +148,21 @@ impl StatusDetail {
         self.rollout
             .as_ref()
             .is_some_and(|rollout| rollout.is_earlier(list))
+    }
+
+    /// Returns the number of independent agents that people are shown.
+    #[must_use]
+    pub fn independent_count(&self) -> u32 {
+        self.independent_agents
+            .unwrap_or(self.witnesses.independent)
+    }
+
+    /// Returns the slow region with the longest probe.
+    #[must_use]
+    pub fn slowest_region(&self) -> Option<(&str, SlowRegion)> {
+        let regions = self.slow_regions.iter();
+        let slowest = regions.max_by(|(_, a), (_, b)| a.current_ms.total_cmp(&b.current_ms));
+        slowest.map(|(region, slow)| (region.as_str(), *slow))
     }
 
     /// Returns the phases of a region.

@@ -32,6 +32,7 @@ mod session;
 mod setup;
 mod slos;
 mod sso;
+mod tool_lists;
 mod visit;
 
 use std::sync::Arc;

@@ -5,6 +5,7 @@
 
 mod days;
 mod latency;
+mod percentile;
 mod regions;
 mod round_trips;
 
@@ -19,6 +20,7 @@ use crate::format::{Moment as _, Number as _, decimal};
 use crate::state::Tone;
 pub(crate) use days::Days;
 pub use latency::Histogram;
+pub use percentile::Percentile;
 pub use regions::RegionHistory;
 pub use round_trips::{RoundTripHistory, RoundTripPoint};
 

@@ -30,6 +30,7 @@ use crate::evidence::Votes;
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::paths::{Paths, is_regional};
 use crate::state::{State, Stateful as _, Tone};
+use crate::tool_lists::ToolLists;
 use crate::{Frame, Notice};
 pub use list::{IncidentFilters, IncidentsPage, IncidentsView};
 pub(crate) use recovery::Recovery;
@@ -96,6 +97,8 @@ pub struct IncidentView<'a> {
     /// The current contract of the monitor, for an incident about tools that still differ. Its form
     /// posts to `/ui/monitors/{name}/approve`.
     pub contract: Option<&'a Contract>,
+    /// The tool lists of `contract`.
+    pub tool_lists: &'a ToolLists,
     /// The failures that the incident keeps.
     pub failures: &'a [IncidentFailure],
     /// The current state of the objects that deploy the monitors.

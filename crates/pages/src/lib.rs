@@ -33,6 +33,7 @@ mod slos;
 mod state;
 #[cfg(test)]
 mod tests;
+mod tool_lists;
 mod wording;
 
 /// Internal to Parallax. These items can change in any release.
@@ -40,7 +41,7 @@ mod wording;
 pub mod internal {
     pub use crate::access::{AuditPage, KeysPage};
     pub use crate::ack::AckPage;
-    pub use crate::charts::{RegionHistory, RoundTripHistory, RoundTripPoint};
+    pub use crate::charts::{Percentile, RegionHistory, RoundTripHistory, RoundTripPoint};
     pub use crate::form::{Field, FormContent, FormPage, Input, Item, Section};
     pub use crate::gate::GateView;
     pub use crate::incidents::{IncidentFilters, IncidentView, IncidentsView, Surroundings};
@@ -50,12 +51,14 @@ pub mod internal {
     pub use crate::mesh::MeshView;
     pub use crate::monitor::{
         MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe, Tab,
+        Uptime, UsualProbe,
     };
     pub use crate::overview::row::OverviewRow;
     pub use crate::overview::sort::Sort;
     pub use crate::overview::view::OverviewView;
     pub use crate::reports::{PastStatusPage, ReportPage};
     pub use crate::slos::SloView;
+    pub use crate::tool_lists::ToolLists;
 }
 
 pub use askama::Template;

@@ -1,6 +1,9 @@
 //! The page of one monitor.
 
 mod breakdown;
+mod charts;
+mod comparison;
+mod figures;
 mod headline;
 mod period;
 mod phases;
@@ -14,7 +17,7 @@ use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
-use api_types::internal::{REGION_PHASES, StatusDetail, ended_at, observed_words};
+use api_types::internal::{REGION_PHASES, StatusDetail};
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
 use api_types::recipients::{Recipient, Recipients};
@@ -27,13 +30,16 @@ use model::MonitorDefinition;
 use model::internal::describe_assertion;
 use model::internal::{ToolReview, Widget, WidgetState};
 
-use crate::charts::{Chart, Histogram, RegionHistory, RoundTripHistory};
+use crate::charts::{Histogram, Percentile, RegionHistory};
 use crate::deploys::Named as _;
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, encode};
 use crate::paths::Paths;
 use crate::state::{State, Stateful as _, Tone};
+use crate::tool_lists::ToolLists;
 use crate::{Frame, Notice};
 pub(crate) use breakdown::{PHASES, phase_group};
+pub use comparison::UsualProbe;
+pub use figures::Uptime;
 pub use period::Period;
 pub use phases::{PhaseHistory, Phases};
 pub use probes::{Probes, STRIP_INTERVALS, StoredProbe};
@@ -134,6 +140,7 @@ pub struct MonitorPage<'a> {
 /// | `tab=summary\|latency\|probes\|tools\|details` | The tab |
 /// | `range=1h\|24h\|7d\|30d`, `incident=ID`, or `from` and `to` | The period |
 /// | `phase=dns\|connect\|tls\|network\|server` | The phase that is charted for each region |
+/// | `percentile=50\|95\|99` | The percentile that is charted for each region |
 /// | `probes=failures` | Only the probes that were not OK |
 /// | `until=KEY`, `probe=KEY` | Where the list starts. `probe` also expands that probe. |
 #[derive(Debug, Clone, Copy, Template)]
@@ -147,7 +154,9 @@ pub struct MonitorView<'a> {
     pub tab: Option<Tab>,
     /// The selected period.
     pub period: Period,
-    /// The history of each region over the period.
+    /// The selected percentile.
+    pub percentile: Percentile,
+    /// That percentile of each region over the period.
     pub regions: &'a [RegionHistory],
     /// The time by phase of each region.
     pub region_phases: Option<Phases<'a>>,
@@ -159,8 +168,10 @@ pub struct MonitorView<'a> {
     pub reviews: &'a [&'a ToolReview],
     /// The monitor's active and future maintenance.
     pub maintenance: &'a [MaintenancePeriod],
-    /// The share of the period in which the monitor's state is known, in percent.
-    pub observed_percent: Option<f64>,
+    /// The share of time without an outage.
+    pub uptime: Option<Uptime>,
+    /// The tool lists of the page's contract.
+    pub tool_lists: &'a ToolLists,
     /// When each recovering incident resolves, by its ID.
     pub closings: &'a BTreeMap<u64, Time>,
     /// The latest and the usual routes.
@@ -176,10 +187,6 @@ impl<'a> std::ops::Deref for MonitorView<'a> {
 }
 
 impl MonitorView<'_> {
-    fn observed(&self) -> Option<String> {
-        self.observed_percent.map(observed_words)
-    }
-
     /// Returns whether the period has probes, but none of them is rolled up yet.
     fn awaits_history(&self) -> bool {
         let mut recent = self.probes.unwrap_or_default().recent.iter();
@@ -206,40 +213,13 @@ impl MonitorView<'_> {
                 self.frame,
             );
         }
+        paths.add_addresses(&self.status.monitor, &self.detail.addresses);
         paths.has_content().then_some(paths)
     }
 
-    fn round_trips(&self) -> Vec<&RoundTripHistory> {
-        let all = self
-            .region_phases
-            .map(|phases| &phases.history.round_trips[..]);
-        RoundTripHistory::drawn(all.unwrap_or_default(), |agent| {
-            self.status
-                .witnesses
-                .failing
-                .iter()
-                .any(|vote| vote.agent == *agent)
-                || self
-                    .detail
-                    .network_findings
-                    .iter()
-                    .any(|finding| finding.agents.contains(agent))
-        })
-    }
-
-    fn region_chart(&self) -> Option<Chart> {
-        let chart = Chart::by_region(
-            "Median latency by region over time",
-            self.history,
-            self.regions,
-        );
-        Some(self.with_events(chart.filter(|_| self.regions.len() > 1)?))
-    }
-
-    fn phase_chart(&self) -> Option<Chart> {
-        let title = "Median time of the chosen phase by region over time";
-        let regions = self.region_phases?.charted();
-        Some(self.with_events(Chart::by_region(title, self.history, regions)?))
+    fn all_addresses_work(&self) -> bool {
+        let mut addresses = self.detail.addresses.iter();
+        addresses.all(|address| address.state == "ok" && address.failing.is_empty())
     }
 }
 
@@ -284,74 +264,6 @@ impl MonitorPage<'_> {
         self.spec()
             .and_then(|it| it.options.display_name)
             .unwrap_or_else(|| self.status.monitor.clone())
-    }
-
-    fn latency_chart(&self) -> Option<Chart> {
-        Some(self.with_events(Chart::percentiles(self.history, self.histograms)?))
-    }
-
-    /// Marks the deploys and incidents on a chart.
-    fn with_events(&self, mut chart: Chart) -> Chart {
-        for deploy in self.deploys {
-            chart.add_marker(deploy.at, deploy.name().cut(10), &deploy.heading().cut(48));
-        }
-        for incident in self.incidents.iter().filter(|incident| !incident.drill) {
-            let end = ended_at(incident).unwrap_or(self.history.to);
-            let event = format!("Incident #{}", incident.id);
-            chart.add_band(incident.since, end, incident.severity.tone(), &event);
-        }
-        chart
-    }
-
-    fn heatmap(&self) -> Option<Chart> {
-        Chart::heatmap(self.history, self.histograms)
-    }
-
-    /// Returns p50, p95 and p99 over the whole range.
-    fn percentiles(&self) -> [String; 3] {
-        let all = Histogram::merged(self.histograms);
-        [50, 95, 99].map(|percent| all.percentile(percent).ms())
-    }
-
-    fn probe_count(&self) -> u64 {
-        let results = self.history.total.results.iter();
-        results
-            .filter(|count| count.outcome != "missed")
-            .map(|count| count.count)
-            .sum()
-    }
-
-    /// Returns the number of refused probes, if there are any. Not all of them lower the probe success.
-    fn refused_count(&self) -> Option<u64> {
-        let refused = self.history.total.results.iter().filter(|count| {
-            let reason = count
-                .reason
-                .as_ref()
-                .and_then(|code| code.parse::<model::Reason>().ok());
-            count.outcome != "missed"
-                && reason.is_some_and(|reason| reason.class() == model::Class::Refused)
-        });
-        Some(refused.map(|count| count.count).sum()).filter(|sum| *sum > 0)
-    }
-
-    /// Returns the SLO with the least budget left.
-    fn tightest_slo(&self) -> Option<&SloStatus> {
-        let left = |slo: &SloStatus| slo.figures.budget_remaining.unwrap_or(f64::INFINITY);
-        self.slos.iter().min_by(|a, b| left(a).total_cmp(&left(b)))
-    }
-
-    /// Returns the earliest expiry of a server certificate, and the time that is left.
-    fn certificate(&self) -> Option<(Time, State)> {
-        let regions = self.status.regions.iter();
-        let expiry = regions
-            .filter_map(|region| region.certificate_ends_at)
-            .min()?;
-        let state = match expiry.0.as_second() - self.frame.now.0.as_second() {
-            ..=0 => Tone::Down.named("Expired"),
-            1..604_800 => Tone::Warn.named(self.frame.now.until(&expiry)),
-            seconds => Tone::Up.named((seconds / 86_400).of("day")),
-        };
-        Some((expiry, state))
     }
 
     /// Returns the distinct server names, versions and protocol revisions that agents see.

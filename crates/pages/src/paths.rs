@@ -5,6 +5,8 @@ mod routes;
 #[cfg(test)]
 mod tests;
 
+use std::net::IpAddr;
+
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentWitness, WitnessState};
 use api_types::internal::StatusDetail;
@@ -83,6 +85,8 @@ struct Path<'a> {
     provider: &'a str,
     state: State,
     trace: Option<&'a Trace>,
+    /// The address that the agent's probes use, if that is known.
+    address: Option<IpAddr>,
     /// Whether the agent had the fault when it ran the trace.
     is_affected: bool,
     /// The network finding that gives the agent its state.
@@ -105,6 +109,7 @@ impl<'a> Path<'a> {
             provider,
             state,
             trace: None,
+            address: None,
             is_affected: false,
             cause: None,
             delay: None,
@@ -138,6 +143,9 @@ impl<'a> Path<'a> {
             (Some(delay), _) => (format!("+{}", delay.us.us()), delay.after),
             (None, end) => {
                 let what = match end {
+                    TraceEnd::Reached if self.is_affected && self.state.tone == Tone::Down => {
+                        return "Packets arrive, but probes fail".to_owned();
+                    }
                     TraceEnd::Reached => return "Reaches the target".to_owned(),
                     TraceEnd::Refused => return "The port is closed".to_owned(),
                     TraceEnd::Loop => return "Routing loop".to_owned(),
@@ -291,6 +299,37 @@ impl<'a> Paths<'a> {
         });
         self.rows = rows.collect();
         self.graph = Graph::new(monitor, &self.rows);
+    }
+
+    /// Leads each agent without a trace to the address that its probes use.
+    pub(crate) fn add_addresses(&mut self, monitor: &str, addresses: &[AddressStatus]) {
+        let traced = Vec::from_iter(
+            self.rows
+                .iter()
+                .filter_map(|row| Some(row.trace?.target.ip())),
+        );
+        for row in &mut self.rows {
+            let uses = |address: &&AddressStatus| {
+                let agents = if row.state.tone == Tone::Down {
+                    &address.failing
+                } else {
+                    &address.ok
+                };
+                agents.iter().any(|agent| agent == row.agent)
+            };
+            let own = addresses.iter().filter(uses).map(|used| used.address);
+            row.address = own.min_by_key(|address| !traced.contains(address));
+        }
+        self.graph = Graph::new(monitor, &self.rows);
+    }
+
+    /// Returns whether a person should look at the paths. Otherwise the card is folded.
+    fn needs_attention(&self) -> bool {
+        // A person who has just asked for traces wants to see them.
+        let is_fresh = |at: Time| self.frame.now.0.duration_since(at.0).as_mins() < 5;
+        let is_notable =
+            |row: &Path<'_>| row.state.tone <= Tone::Degraded || row.at.is_some_and(is_fresh);
+        self.routes.is_none() || self.is_pending() || self.agents().any(is_notable)
     }
 
     /// Returns whether the card has a route to draw, or will soon have one.

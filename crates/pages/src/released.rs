@@ -11,7 +11,7 @@ use model::internal::read_summary;
 
 use crate::internal::{
     GateView, IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView, MonitorView,
-    OverviewRow, OverviewView, Period, SloView,
+    OverviewRow, OverviewView, Percentile, Period, SloView, ToolLists,
 };
 use crate::{
     GatePage, IncidentPage, IncidentsPage, LoginPage, MeshPage, MonitorPage, OverviewPage, SloPage,
@@ -57,7 +57,9 @@ pub(crate) fn monitor(page: &MonitorPage<'_>) -> askama::Result<String> {
         page: *page,
         detail: &status(page.status)?,
         maintenance: &[],
-        observed_percent: None,
+        uptime: None,
+        tool_lists: ToolLists::EMPTY,
+        percentile: Percentile::default(),
         routes: None,
         closings: &BTreeMap::new(),
         tab: None,
@@ -102,6 +104,7 @@ pub(crate) const fn incident<'a>(page: &IncidentPage<'a>) -> IncidentView<'a> {
     IncidentView {
         page: *page,
         contract: None,
+        tool_lists: ToolLists::EMPTY,
         failures: &[],
         gitops: &[],
         facts: const { &BTreeMap::new() },

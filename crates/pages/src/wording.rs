@@ -1,41 +1,33 @@
 //! Rewords stored text for display. Other releases read that text, so it cannot change at its source.
 
 use api_types::internal::FailedProbe;
-use model::Step;
 use model::internal::{failure, without_codes, without_error_number};
 
 use crate::format::Text as _;
 
-/// An error, with the server's own words first.
+/// An error. The words of the alert come first, and the raw ones second.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ShownError {
-    /// The server's words, or the plain phrase if there are none.
-    pub(crate) words: String,
-    /// What the words omit, such as the status and the request. It can be empty.
-    pub(crate) context: String,
+    /// The plain phrase, or the raw words if there is none.
+    pub(crate) headline: String,
+    /// The words of the server or the agent. Empty if they add nothing.
+    pub(crate) raw: String,
 }
 
 impl ShownError {
-    /// Combines the server's words with the plain phrase, so that neither repeats the other.
-    pub(crate) fn new(words: &str, phrase: &str, status: Option<u16>, step: Option<Step>) -> Self {
-        let words = &*without_error_number(words);
-        if words.is_empty() {
+    pub(crate) fn new(phrase: &str, raw: &str) -> Self {
+        let raw = &*without_error_number(raw);
+        if phrase.is_empty() || raw.is_empty() || raw.eq_ignore_ascii_case(phrase) {
+            let only = if phrase.is_empty() { raw } else { phrase };
             return Self {
-                words: phrase.capitalized(),
-                context: String::new(),
+                headline: only.capitalized(),
+                raw: String::new(),
             };
         }
-        let context = if status.is_some_and(|status| words.starts_with(&format!("{status} "))) {
-            let method = step.and_then(Step::method);
-            method.map_or_else(String::new, |method| format!("In response to {method}"))
-        } else if words.to_lowercase().contains(&phrase.to_lowercase()) {
-            String::new()
-        } else {
-            phrase.capitalized()
-        };
+
         Self {
-            words: words.to_owned(),
-            context,
+            headline: phrase.capitalized(),
+            raw: raw.to_owned(),
         }
     }
 
@@ -54,7 +46,7 @@ impl ShownError {
             _ => finding,
         };
         let phrase = format!("{}{call}", failure(probe.reason, status, Some(step)));
-        Self::new(words, &phrase, status, Some(step))
+        Self::new(&phrase, words)
     }
 }
 
@@ -79,8 +71,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_starts_with_the_words_of_the_server_and_does_not_repeat_them() {
-        for (summary, words, context) in [
+    fn error_starts_with_the_words_of_the_alert() {
+        for (summary, raw, headline) in [
             (
                 "tools_call failed in receive: tool_error: isError: db: no slots",
                 "db: no slots",
@@ -94,11 +86,16 @@ mod tests {
             (
                 "tools_list failed in receive: server_5xx: 500 Oops",
                 "500 Oops",
-                "In response to tools/list",
+                "HTTP 500 from the server on tools/list",
+            ),
+            (
+                "initialize failed in tls: tls_timeout: no answer after 10.0 s; the limit is `step_timeout`",
+                "no answer after 10.0 s; the limit is `step_timeout`",
+                "TLS handshake timed out",
             ),
         ] {
             let error = ShownError::of_probe(&crate::released::failed_probe(summary).unwrap());
-            assert_eq!((&*error.words, &*error.context), (words, context));
+            assert_eq!((&*error.headline, &*error.raw), (headline, raw));
         }
     }
 

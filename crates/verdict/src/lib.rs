@@ -70,7 +70,9 @@ pub mod internal {
         ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
     };
     pub use crate::evaluator::recovery::{is_recovering, may_have_relapsed};
-    pub use crate::evaluator::slowness::{accept_slowdown, handle_other_work, slow_probes};
+    pub use crate::evaluator::slowness::{
+        UsualLatency, accept_slowdown, handle_other_work, slow_probes, usual_latencies,
+    };
     pub use crate::excuse::{
         Canaries, Durations, Examination, Excuse, HostFacts, PreviousRoute, removes_vote,
     };

@@ -29,7 +29,8 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
         .until("/ui/monitors/docs?tab=tools", "1 approved tool")
         .await;
 
-    server.script(|script| script.tools = Some(search(&["query", "<b>tenant"])));
+    let mut changed = search(&["query", "<b>tenant"]);
+    server.script(|script| script.tools = Some(changed.clone()));
     // This waits for less than the delay of other changes.
     let title = "docs has a breaking change to the tool search";
     browser.until("/ui/incidents", title).await;
@@ -54,6 +55,21 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
     let contract = read(&coordinator, "monitors/docs/contract").await;
     assert_eq!(contract["pin"]["fingerprint"], form[0].1);
     browser.until("/ui/incidents/1", "Approved by ").await;
+
+    changed[0]["description"] = json!("Searches <i>everything");
+    server.script(|script| script.tools = Some(changed));
+    let page = browser.until("/ui/monitors/docs?tab=tools", "<ins>").await;
+    let added = page
+        .split("<ins>")
+        .nth(1)
+        .unwrap()
+        .split("</ins>")
+        .next()
+        .unwrap();
+    assert!(
+        added.contains("&#60;i&#62;everything") && !added.contains("Searches"),
+        "{added}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -43,6 +43,11 @@ async fn delay_of_a_server_is_shown_as_server_time() {
     let page = browser.page("/ui/monitors/docs?phase=tls").await;
     assert!(page.contains(r#"<rect class="network""#) && !page.contains(chart));
     assert!(page.contains("TLS time by region") && page.contains("no measurements"));
+    let summary = browser.page("/ui/monitors/docs?percentile=99").await;
+    assert!(summary.contains("Where the time goes") && summary.contains("Uptime"));
+    assert!(summary.contains(r#"aria-current="page">p99<"#), "{summary}");
+    let refused = browser.get("/ui/monitors/docs?percentile=42").await;
+    assert!(refused.status == 400 && refused.body.contains("percentile: must be"));
     let refused = browser.get("/ui/monitors/docs?phase=wait").await;
     assert!(refused.status == 400 && refused.body.contains("phase: must be one of dns"));
 }

@@ -175,7 +175,8 @@ pub(crate) async fn deploy(site: &Site, monitor: &str, version: &str, at_ms: u64
         .unwrap()
 }
 
-/// Returns a server's tools. `has_drifted` removes one and adds a required parameter to another.
+/// Returns a server's tools. `has_drifted` removes one, adds a required parameter to another, and
+/// changes a description.
 pub(crate) fn tools(server: &str, has_drifted: bool) -> Vec<Value> {
     let tool = |verb: &str, description: &str, required: &[&str]| {
         let property = |name: &&str| ((*name).to_owned(), json!({ "type": "string" }));
@@ -186,8 +187,13 @@ pub(crate) fn tools(server: &str, has_drifted: bool) -> Vec<Value> {
         })
     };
     let create = ["title", "project"];
+    let find = if has_drifted {
+        "Finds open records that match a query, newest first."
+    } else {
+        "Finds records that match a query."
+    };
     let mut tools = vec![
-        tool("find", "Finds records that match a query.", &["query"]),
+        tool("find", find, &["query"]),
         tool("get", "Returns one record by its ID.", &["id"]),
         tool(
             "create",

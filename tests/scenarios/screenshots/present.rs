@@ -1,5 +1,5 @@
-//! Causes the current faults: an outage after a deploy, a regional fault and contract drift. It also
-//! starts a gate that stays undecided.
+//! Causes the current faults: an outage after a deploy, a regional fault, a slowdown and contract
+//! drift. It also starts a gate that stays undecided.
 
 use serde_json::{Value, json};
 use support::process::Daemon;
@@ -31,6 +31,7 @@ impl Present {
         println!("causing faults");
         let drifted = company::tools("tickets", true);
         network.servers["tickets"].script(|script| script.tools = Some(drifted));
+        network.servers["crm"].script(|script| script.delay_ms = 900);
         for agent in AGENTS.iter().filter(|agent| agent.region == "ap") {
             network.paths[&(agent.name, "search")].set(Fault::Refuse);
         }
@@ -47,6 +48,10 @@ impl Present {
         let regional = site.until_incident("search").await;
         site.until("monitors/search/status", |it| it["scope"] == "region:ap")
             .await;
+        site.until("monitors/crm/status", |status| {
+            status["reason"] == "latency"
+        })
+        .await;
         site.until("monitors/tickets/contract", |it| it["drift"].is_object())
             .await;
         site.until(&format!("gates/{failed_gate}"), |it| {

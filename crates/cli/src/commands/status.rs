@@ -224,7 +224,7 @@ fn render_details(status: &StatusDetail) -> String {
     lines.push_str(&format!(
         "{}, {} independent{rule}\n",
         plural(witnesses.assigned as u64, "agent", "agents"),
-        witnesses.independent,
+        status.independent_count(),
     ));
     if let Some(load) = &status.load
         && let Some(throttle) = &load.thinned
@@ -322,7 +322,7 @@ pub(crate) fn verdict(status: &Status) -> String {
 
 /// Describes a suspected failure that is not yet confirmed. Returns an empty string if there is
 /// none.
-fn suspicion(status: &Status) -> String {
+fn suspicion(status: &StatusDetail) -> String {
     let Some(since) = status.suspected_since else {
         return String::new();
     };
@@ -336,7 +336,7 @@ fn suspicion(status: &Status) -> String {
          confirmed\n",
         seconds(since),
         optional(by.map(|by| by.failing)),
-        optional(by.map(|by| by.independent)),
+        optional(status.independent_agents.or(by.map(|by| by.independent))),
     )
 }
 

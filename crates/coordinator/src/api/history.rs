@@ -89,9 +89,10 @@ pub(super) async fn history(
     let observed_percent = state
         .features
         .status_pages
-        .observed(&monitor, period)
+        .availability(&monitor, [period])
         .await
-        .ok();
+        .ok()
+        .map(|[availability]| availability.observed_percent);
     let mut body = json!(ObservedHistory {
         hint: hint::missing_rollups(&query, &history),
         history,

@@ -19,7 +19,7 @@ use assessment::internal::rollout_of;
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{AddressView, Finding, ProbedPath};
+use verdict::internal::{AddressView, Finding, ProbedPath, UsualLatency};
 use verdict::transition::Share;
 use verdict::{Ms, Witness};
 
@@ -71,12 +71,18 @@ pub(crate) struct MonitorDetail {
     /// In milliseconds, by agent. Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) usual_round_trips: BTreeMap<String, u16>,
+    /// By agent. Empty in a brief detail. Replicas up to release 0.9.0 do not send them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) usual_latencies: BTreeMap<String, UsualLatency>,
     /// Replicas up to release 0.7.0 do not send them, and those up to 0.9.0 not in a brief detail.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) slow_regions: BTreeMap<String, SlowRegion>,
     /// Since when a failure is suspected, and how many independent agents see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
+    /// Includes the agents that have departed. Replicas up to release 0.9.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) independent_assigned: Option<u32>,
     pub(crate) quorum: u32,
     pub(crate) regions: Vec<RegionStatus>,
     /// By region. Replicas up to release 0.4.0 do not send them.
@@ -167,6 +173,7 @@ impl MonitorDetail {
             tool_latency: Vec::new(),
             witnesses: Vec::new(),
             usual_round_trips: BTreeMap::new(),
+            usual_latencies: BTreeMap::new(),
             slow_regions: states.slow_regions(monitor, now)?,
             contract: None,
             tool_violation: None,
@@ -180,6 +187,7 @@ impl MonitorDetail {
                 .suspicion
                 .map(|it| (states.clock.wall(it.since), it.failing)),
             independent: view.independent,
+            independent_assigned: Some(view.independent_assigned),
             quorum: view.quorum,
             as_twin: view.as_twin,
             failures: Vec::new(),
@@ -200,6 +208,7 @@ impl MonitorDetail {
     fn read_costly_parts(&mut self, states: &MonitorStates, monitor: &str) -> Option<()> {
         self.witnesses = states.witnesses(monitor)?;
         self.usual_round_trips = states.usual_round_trips(monitor)?;
+        self.usual_latencies = states.usual_latencies(monitor)?;
         self.probed_paths = states.probed_paths(monitor)?;
         self.tool_latency = states.tool_latency(monitor);
         self.contract = states.contract(monitor);

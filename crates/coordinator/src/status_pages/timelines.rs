@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use api_types::internal::Availability;
 use model::MonitorId;
 use status_page::internal::{Gaps, Log, Timeline};
 use store::StoreError;
@@ -41,17 +42,18 @@ impl StatusPages {
         self.recorder.gaps.current()
     }
 
-    /// Returns the percentage of the elapsed part of a period in which a monitor's state is known.
-    pub(crate) async fn observed(
+    /// Returns a monitor's availability in the elapsed part of each period.
+    pub(crate) async fn availability<const N: usize>(
         &self,
         monitor: &MonitorId,
-        period: Range<Ms>,
-    ) -> Result<f64, StoreError> {
+        periods: [Range<Ms>; N],
+    ) -> Result<[Availability; N], StoreError> {
         let timelines = self.timelines().await?;
-        let (timeline, _) = timelines.read(monitor, period.start).await?;
-        Ok(timeline
-            .availability(&(period.start..period.end.min(timelines.now)))
-            .observed_percent)
+        let start = periods.iter().map(|period| period.start).min();
+        let (timeline, _) = timelines.read(monitor, start.unwrap_or(0)).await?;
+
+        Ok(periods
+            .map(|period| timeline.availability(&(period.start..period.end.min(timelines.now)))))
     }
 }
 

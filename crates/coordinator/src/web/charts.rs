@@ -10,7 +10,7 @@ use api_types::incidents::{Incident, IncidentKind};
 use http::StatusCode;
 use model::MonitorId;
 use pages::Histogram;
-use pages::internal::{Period, PhaseHistory, RegionHistory};
+use pages::internal::{Percentile, Period, PhaseHistory, RegionHistory};
 use prost::Message as _;
 use rpc::internal::v1::Record;
 use rpc::internal::v1::record::Kind;
@@ -41,8 +41,15 @@ pub(super) type ChartCache = Cache<Charts, 32>;
 pub(super) struct Charts {
     pub(super) history: History,
     pub(super) histograms: Vec<Histogram>,
-    pub(super) regions: Vec<RegionHistory>,
+    /// For each of [`Percentile::ALL`].
+    regions: [Vec<RegionHistory>; Percentile::ALL.len()],
     pub(super) phases: PhaseHistory,
+}
+
+impl Charts {
+    pub(super) fn regions(&self, percentile: Percentile) -> &[RegionHistory] {
+        &self.regions[percentile as usize]
+    }
 }
 
 /// Returns whether a history includes the latest rollups, so that the API reports the same figures.
@@ -68,7 +75,10 @@ pub(super) async fn load(
     }
     let (mut history, rollups) = history(visit, monitor.as_str(), period).await?;
     let histograms = rollups.as_deref().map(histograms).unwrap_or_default();
-    let regions = rollups.as_deref().map(regions).unwrap_or_default();
+    let regions = Percentile::ALL.map(|percentile| match &rollups {
+        Some(rollups) => regions(rollups, percentile),
+        None => Vec::new(),
+    });
     let to = period.to.0;
     let oldest = unix_ms(to).saturating_sub(MAX_PHASES_MS);
     let period = unix_ms(history.from.0).max(oldest)..unix_ms(to);
@@ -96,7 +106,7 @@ pub(super) async fn around(
     let (history, rollups) = history(visit, &encode(&evidence.monitor), period)
         .await
         .ok()?;
-    Some((history, regions(rollups.as_deref()?)))
+    Some((history, regions(rollups.as_deref()?, Percentile::P50)))
 }
 
 /// Returns a monitor's history, with the rollups from which it was made.
@@ -127,13 +137,14 @@ async fn history(
     clippy::cast_precision_loss,
     reason = "milliseconds are only for display"
 )]
-fn regions(rollups: &Aggregate) -> Vec<RegionHistory> {
+fn regions(rollups: &Aggregate, percentile: Percentile) -> Vec<RegionHistory> {
     let point = |(at, rollup): (&u64, &Rollup)| {
-        let median = rollup.duration.quantile(0.5).map(|us| us as f64 / 1000.0);
+        let us = rollup.duration.quantile(percentile.quantile());
+        let ms = us.map(|us| us as f64 / 1000.0);
         let results = rollup.results.iter();
         let failed = results.filter(|(result, _)| result.words().0 == "failed");
         let failed = failed.map(|(_, count)| count).sum();
-        (Time::from_unix_ms(at * 1000), (median, failed))
+        (Time::from_unix_ms(at * 1000), (ms, failed))
     };
     let regions = rollups.by_region.iter().flatten();
     let regions = regions.map(|(region, points)| RegionHistory {

@@ -20,10 +20,10 @@ use pages::internal::{IncidentFilters, IncidentView, IncidentsView, Surroundings
 use pages::{IncidentPage, IncidentsPage};
 use serde_json::{Value, json};
 
-use super::charts;
 use super::client::{decode, encode, with_query};
 use super::failure::Failure;
 use super::visit::{Page, Visit, done};
+use super::{charts, tool_lists};
 use crate::access::keys::Scope;
 
 pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
@@ -133,6 +133,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
     visit.render(&IncidentView {
         page,
         contract: contract.as_ref(),
+        tool_lists: &tool_lists::load(&visit, contract.as_ref()).await,
         failures: &detail.failures,
         facts: &detail.facts,
         ignorable: &ignorable,

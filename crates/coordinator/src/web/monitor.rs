@@ -2,7 +2,6 @@
 
 use api_types::Lenient;
 use api_types::Time;
-use api_types::contract::LockFile;
 use api_types::deploys::DeployList;
 use api_types::history::History;
 use api_types::incidents::IncidentList;
@@ -16,24 +15,34 @@ use api_types::slos::{SloStatus, SloStatusList};
 use api_types::transitions::TransitionList;
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::{MonitorView, Period, Phases, Tab};
+use pages::internal::{MonitorView, Percentile, Period, Phases, Tab, Uptime};
 use pages::{MonitorPage, Notice, ProbePage, Range};
 use serde_json::{Map, Value, json};
 
 use super::client::{decode, encode};
 use super::failure::Failure;
 use super::visit::{Page, Visit, done};
-use super::{charts, phases, probes};
+use super::{charts, phases, probes, tool_lists};
 use crate::base::clock::unix_ms;
 
 /// How long a page waits for the agents' reports. The request itself times out after 30 s.
 pub(super) const PROBE_TIMEOUT: &str = "25s";
 /// The query parameters, which a refresh repeats.
-const PARAMETERS: [&str; 9] = [
-    "range", "incident", "from", "to", "probes", "until", "probe", "phase", "tab",
+const PARAMETERS: [&str; 10] = [
+    "range",
+    "incident",
+    "from",
+    "to",
+    "probes",
+    "until",
+    "probe",
+    "phase",
+    "tab",
+    "percentile",
 ];
 /// The charts of a new monitor have at least this many steps.
 const MIN_STEPS: u64 = 5;
+const MONTH_MS: u64 = Range::Month.seconds() * 1000;
 
 pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     page(visit, &name).await
@@ -45,6 +54,8 @@ async fn page(visit: Visit, name: &str) -> Page {
     let status: StatusDetail = api.get(&format!("{path}/status")).await?;
     let period = period(&visit).await?;
     let tab = Tab::select(|name| visit.query.get(name)).map_err(Failure::bad_request)?;
+    let percentile =
+        Percentile::parse(visit.query.get("percentile")).map_err(Failure::bad_request)?;
     let charts = charts::load(&visit, &monitor.id, period).await?;
     let transitions: TransitionList = api.get(&format!("{path}/transitions?limit=20")).await?;
     let probes = probes::load(&visit, &monitor.id, period, &charts.history).await?;
@@ -52,11 +63,8 @@ async fn page(visit: Visit, name: &str) -> Page {
     let reviewed: Option<ReviewedContract> = api.find(&format!("{path}/contract")).await?;
     let (contract, reviews) = reviewed.map(|it| (it.contract, it.reviews)).unzip();
     let reviews = Vec::from_iter(reviews.iter().flatten().filter_map(Lenient::known));
-    let mut tools: Option<LockFile> = None;
-    if let Some(pin) = contract.as_ref().and_then(|contract| contract.pin.as_ref()) {
-        let surface = format!("{path}/contract/surfaces/{}", encode(&pin.fingerprint));
-        tools = api.get(&surface).await.ok();
-    }
+    let tool_lists =
+        tool_lists::load(&visit, contract.as_ref().filter(|_| tab == Tab::Tools)).await;
     let (id, from) = (&monitor.id, charts.history.from.0);
     let incidents: IncidentList = api
         .get(&format!("/incidents?monitor={id}&from={from}"))
@@ -75,7 +83,7 @@ async fn page(visit: Visit, name: &str) -> Page {
         histograms: &charts.histograms,
         transitions: &transitions.transitions,
         contract: contract.as_ref(),
-        tools: tools.as_ref(),
+        tools: contract.as_ref().and_then(|own| tool_lists.pinned(own)),
         incidents: &incidents.incidents,
         deploys: &deploys.deploys,
         slos: &slos,
@@ -93,12 +101,14 @@ async fn page(visit: Visit, name: &str) -> Page {
         routes: routes.as_ref(),
         maintenance: &maintenance.periods,
         detail: &status,
-        observed_percent: observed(&visit, id, period).await,
+        uptime: uptime(&visit, id, period).await,
+        tool_lists: &tool_lists,
+        percentile,
         page,
         reviews: &reviews,
         tab: Some(tab),
         period,
-        regions: &charts.regions,
+        regions: charts.regions(percentile),
         region_phases: Some(Phases {
             tools: &status.tool_latency,
             history: &charts.phases,
@@ -109,12 +119,20 @@ async fn page(visit: Visit, name: &str) -> Page {
     })
 }
 
-async fn observed(visit: &Visit, monitor: &model::MonitorId, period: Period) -> Option<f64> {
+async fn uptime(visit: &Visit, monitor: &model::MonitorId, period: Period) -> Option<Uptime> {
+    let now = unix_ms(telemetry::clock::wall());
+    let periods = [
+        unix_ms(period.from.0)..unix_ms(period.to.0),
+        now.saturating_sub(MONTH_MS)..now,
+    ];
+
     let pages = &visit.state().features.status_pages;
-    pages
-        .observed(monitor, unix_ms(period.from.0)..unix_ms(period.to.0))
-        .await
-        .ok()
+    let [own, month] = pages.availability(monitor, periods).await.ok()?;
+    Some(Uptime {
+        percent: own.uptime_percent,
+        observed_percent: own.observed_percent,
+        month_percent: month.uptime_percent,
+    })
 }
 
 /// Returns the routes for the tab that shows them. The rest of the page works without them.

@@ -7,8 +7,9 @@ use api_types::Time;
 use api_types::history::History;
 use api_types::internal::{ByPhase, REGION_PHASES, ToolHistory};
 use model::{MonitorId, Outcome};
-use pages::internal::{PhaseHistory, RegionHistory};
+use pages::internal::{PhaseHistory, RegionHistory, UsualProbe};
 use store::{PIECE_MS, StoreError};
+use verdict::internal::UsualLatency;
 use window::Fold;
 
 use super::failure::Failure;
@@ -78,6 +79,15 @@ pub(super) fn chosen(visit: &Visit) -> Result<Option<usize>, Failure> {
     Ok(position)
 }
 
+fn usual_probe((agent, usual): (String, UsualLatency)) -> (String, UsualProbe) {
+    let probe = UsualProbe {
+        total_ms: usual.total_ms.into(),
+        slow_from_ms: usual.slow_from_ms.into(),
+        phases_ms: usual.phases_ms.map(|ms| ms.map(f64::from)),
+    };
+    (agent, probe)
+}
+
 /// Returns the median of each phase and region, each agent's round trips and each tool's latency, with the period
 /// and the steps of `history`.
 pub(super) async fn load(
@@ -127,10 +137,18 @@ pub(super) async fn load(
         reader.compare(from..unix_ms(history.to.0), &calls).await?
     };
 
+    let detail = state.monitors.status.detail(monitor, None).await;
+    let (usual_round_trips, usual_latencies) = detail
+        .ok()
+        .flatten()
+        .map(|detail| (detail.usual_round_trips, detail.usual_latencies))
+        .unwrap_or_default();
+
     Ok(PhaseHistory {
+        usual: usual_latencies.into_iter().map(usual_probe).collect(),
         means: totals.means_ms(),
         tools,
-        round_trips: round_trips.finish(state, monitor).await,
+        round_trips: round_trips.finish(&usual_round_trips),
         since: Time::from_unix_ms(since),
         phases,
     })

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use api_types::Time;
 use api_types::history::History;
+use api_types::internal::ByPhase;
 use model::{Monitor, MonitorId};
 use pages::internal::{Period, Probes, STRIP_INTERVALS, StoredProbe};
 use prost::Message as _;
@@ -22,6 +23,7 @@ use super::failure::Failure;
 use super::visit::Visit;
 use crate::api::sessions::{missed_record, probe_record};
 use crate::base::clock::{duration_ms, unix_ms};
+use crate::base::latencies::phase_times;
 use crate::history::rollups::TimestampResolver;
 
 /// Number of probes on a page of the list.
@@ -302,6 +304,7 @@ impl Search<'_> {
             http_status: None,
             address: String::new(),
             tool: String::new(),
+            phases_us: ByPhase::default(),
         };
         Ok(match record.kind {
             Some(Kind::Outcome(probe)) if probe.monitor_id == monitor.id.as_str() => {
@@ -310,10 +313,12 @@ impl Search<'_> {
                 let status = detail.and_then(|it| u16::try_from(it.http_status).ok());
                 let address = model::text::line(detail.map_or("", |it| &it.address), 64);
                 let tool = model::text::line(&probe.failed_tool, 128);
+                let phases_us = phase_times(&probe);
                 probe_record(batch, at, probe).map(|record| StoredProbe {
                     http_status: status.filter(|status| *status > 0),
                     address,
                     tool,
+                    phases_us,
                     ..stored(record)
                 })
             }

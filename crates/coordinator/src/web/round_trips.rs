@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use api_types::Time;
-use model::{Class, MonitorId};
+use model::Class;
 use pages::internal::{RoundTripHistory, RoundTripPoint};
 
 use crate::history::probes::StoredProbe;
-use crate::state::AppState;
 
 /// The probes of one agent in one step of the chart.
 #[derive(Default)]
@@ -52,21 +51,7 @@ impl RoundTrips {
     }
 
     /// Returns each agent's history. The usual values are omitted if the evaluator is unavailable.
-    pub(super) async fn finish(
-        self,
-        state: &AppState,
-        monitor: &MonitorId,
-    ) -> Vec<RoundTripHistory> {
-        let detail = state
-            .monitors
-            .status
-            .detail(monitor, None)
-            .await
-            .ok()
-            .flatten();
-        let usual = detail
-            .map(|detail| detail.usual_round_trips)
-            .unwrap_or_default();
+    pub(super) fn finish(self, usual: &BTreeMap<String, u16>) -> Vec<RoundTripHistory> {
         let agents = self.0.into_iter().map(|(agent, steps)| RoundTripHistory {
             usual_ms: usual.get(&agent).copied().map(f64::from),
             agent,

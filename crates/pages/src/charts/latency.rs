@@ -1,4 +1,4 @@
-//! The percentile chart and the heatmap.
+//! The heatmap of all regions, and the bars of failed probes.
 
 use std::collections::BTreeMap;
 
@@ -65,64 +65,47 @@ pub(super) fn is_drawn(history: &History, at: Time) -> bool {
 }
 
 impl Chart {
-    /// Draws p50, p95, p99 and the share of failed probes. Returns `None` if there are no results.
-    pub(crate) fn percentiles(history: &History, histograms: &[Histogram]) -> Option<Self> {
-        history.points.first()?;
-        let axis = TimeAxis::new(history.from, history.to);
-        let width = history.step_seconds as f64 / axis.seconds as f64;
-        let columns = ["p50", "p95", "p99", "Probes", "Failed"];
-        let mut chart = Self {
-            title: "Latency percentiles and failed probes over time".into(),
-            axis,
-            columns: columns.map(str::to_owned).into(),
-            has_events: true,
-            ..Self::default()
-        };
-        let highest = histograms
-            .iter()
-            .filter_map(|h| h.percentile(99))
-            .reduce(f64::max);
-        let y = chart.scale(0.0, highest.unwrap_or(100.0), |ms| ms.ms());
+    /// Draws the share of failed probes as bars.
+    pub(super) fn add_failures(&mut self, history: &History) {
+        let width = history.step_seconds as f64 / self.axis.seconds as f64;
+        for point in &history.points {
+            let results = point.summary.results.iter();
+            let probes = results.filter(|count| count.outcome != "missed");
+            let share = ratio(
+                failed(&point.summary),
+                probes.map(|count| count.count).sum(),
+            );
+
+            if let Some(share) = share.filter(|share| *share > 0.0) {
+                let x = self.axis.position(point.at);
+                let height = (share * FAILURE_HEIGHT).max(0.025);
+                self.failures += &rectangle(x + width * 0.2, 1.0 - height, width * 0.6, height);
+            }
+        }
+    }
+
+    /// Draws p50, p95 and p99 of all regions. `y` maps milliseconds to their distance from the top.
+    fn add_percentiles(
+        &mut self,
+        history: &History,
+        histograms: &[Histogram],
+        y: impl Fn(f64) -> f64,
+    ) {
+        let (axis, half) = (self.axis, history.step_seconds as f64 / 2.0);
         for (class, percent) in [("p99", 99), ("p95", 95), ("p50", 50)] {
-            let point = |h: &Histogram| {
-                (
-                    axis.position(h.at) + width / 2.0,
-                    h.percentile(percent).map(&y),
-                )
-            };
             let drawn = histograms
                 .iter()
                 .filter(|histogram| is_drawn(history, histogram.at));
-            let points: Vec<_> = drawn.map(point).collect();
-            chart.add_line(class, &points, percent == 95);
+            let points = drawn.map(|histogram| {
+                let x = axis.position(histogram.at) + half / axis.seconds as f64;
+                (x, histogram.percentile(percent).map(&y))
+            });
+            self.add_line(class, &Vec::from_iter(points), false);
         }
-        let histograms: BTreeMap<_, _> = histograms.iter().map(|h| (h.at, h)).collect();
-        for point in &history.points {
-            let (x, failed) = (axis.position(point.at), failed(&point.summary));
-            let probes = point
-                .summary
-                .results
-                .iter()
-                .filter(|count| count.outcome != "missed");
-            let probes = probes.map(|count| count.count).sum();
-            if let Some(share) = ratio(failed, probes).filter(|share| *share > 0.0) {
-                let height = (share * FAILURE_HEIGHT).max(0.025);
-                chart.failures += &rectangle(x + width * 0.2, 1.0 - height, width * 0.6, height);
-            }
-            let ms = |percent| {
-                histograms
-                    .get(&point.at)
-                    .and_then(|h| h.percentile(percent))
-                    .ms()
-            };
-            let cells = [ms(50), ms(95), ms(99), probes.grouped(), failed.grouped()];
-            chart.add_row(x + width / 2.0, point.at, cells.into());
-        }
-        Some(chart)
     }
 
-    /// Draws how many probes took how long, on a logarithmic scale. Returns `None` if no probe
-    /// succeeded.
+    /// Draws how many probes took how long, and their percentiles, on a logarithmic scale. Returns
+    /// `None` if no probe succeeded.
     pub(crate) fn heatmap(history: &History, histograms: &[Histogram]) -> Option<Self> {
         let bands = || {
             histograms
@@ -152,19 +135,18 @@ impl Chart {
             }
         }
 
-        let tick = |row| Tick {
-            at: 1.0 - f64::from(row) / f64::from(rows),
-            label: edge(row),
+        let ends = [lowest, lowest + rows * stride].map(|band| band_start_us(band) / 1000.0);
+        let y = |ms: f64| (1.0 - (ms / ends[0]).ln() / (ends[1] / ends[0]).ln()).clamp(0.0, 1.0);
+        let tick = |ms: f64| Tick {
+            at: y(ms),
+            label: ms.ms(),
             is_minor: false,
         };
         let mut chart = Self {
             title: "Number of probes by latency over time".into(),
             axis,
             is_short: true,
-            y_ticks: (0..=rows)
-                .step_by((rows as usize).div_ceil(5))
-                .map(tick)
-                .collect(),
+            y_ticks: round_values(ends).into_iter().map(tick).collect(),
             columns: (0..rows)
                 .rev()
                 .map(|row| format!("{} – {}", edge(row), edge(row + 1)))
@@ -172,6 +154,7 @@ impl Chart {
             ..Self::default()
         };
         chart.add_cells(&columns, step as f64 / axis.seconds as f64);
+        chart.add_percentiles(history, histograms, y);
         Some(chart)
     }
 
@@ -203,6 +186,27 @@ impl Chart {
         let opacity = |(shade, path)| (f64::from(shade) / SHADES, path);
         self.shades = shades.into_iter().map(opacity).collect();
     }
+}
+
+/// Returns at most six round values between two positive ends, for a logarithmic axis.
+fn round_values([low, high]: [f64; 2]) -> Vec<f64> {
+    const FINEST_FIRST: [&[f64]; 4] = [
+        &[1.0, 1.5, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0],
+        &[1.0, 2.0, 5.0],
+        &[1.0, 3.0],
+        &[1.0],
+    ];
+    let candidates = FINEST_FIRST.map(|steps| {
+        let powers = (-3..7).map(|exponent| 10_f64.powi(exponent));
+        let values = powers.flat_map(|power| steps.iter().map(move |step| step * power));
+        Vec::from_iter(values.filter(|value| (low..=high).contains(value)))
+    });
+
+    let [.., coarsest] = candidates.clone();
+    candidates
+        .into_iter()
+        .find(|values| values.len() <= 6)
+        .unwrap_or(coarsest)
 }
 
 /// The R20 preferred numbers (ISO 3), which divide a decade evenly at round values.

@@ -6,7 +6,7 @@ use api_types::Time;
 use api_types::history::History;
 
 use super::latency::is_drawn;
-use super::{Chart, TimeAxis};
+use super::{Chart, Percentile, TimeAxis};
 use crate::format::Number as _;
 
 /// The class of each line. They differ in colour and in their dashes.
@@ -17,7 +17,7 @@ const CLASSES: [&str; 6] = ["r0", "r1", "r2", "r3", "r4", "r5"];
 pub struct RegionHistory {
     /// Name of the region.
     pub region: String,
-    /// By the start of each interval: the median duration in milliseconds if any probe succeeded,
+    /// By the start of each interval: the charted duration in milliseconds if any probe succeeded,
     /// and the number of failed probes.
     pub points: BTreeMap<Time, (Option<f64>, u64)>,
 }
@@ -48,11 +48,28 @@ impl Chart {
         history: &History,
         all: &[RegionHistory],
     ) -> Option<Self> {
+        let has_values = all.iter().any(|region| region.highest() > 0.0);
+        has_values.then(|| Self::region_lines(title.to_owned(), history, all))
+    }
+
+    /// Draws a percentile of each region, and the share of failed probes. Returns `None` if there
+    /// are no results.
+    pub(crate) fn latency(
+        percentile: Percentile,
+        history: &History,
+        all: &[RegionHistory],
+    ) -> Option<Self> {
+        history.points.first()?;
+        let title = format!("Latency by region ({percentile}) and failed probes over time");
+        let mut chart = Self::region_lines(title, history, all);
+        chart.add_failures(history);
+        Some(chart)
+    }
+
+    fn region_lines(title: String, history: &History, all: &[RegionHistory]) -> Self {
         let regions = RegionHistory::drawn(all);
         let highest = regions.iter().map(|it| it.1.highest()).fold(0.0, f64::max);
-        if highest <= 0.0 {
-            return None;
-        }
+        let highest = if highest > 0.0 { highest } else { 100.0 };
         let axis = TimeAxis::new(history.from, history.to);
         let width = history.step_seconds as f64 / axis.seconds as f64;
         let x = |at: Time| axis.position(at) + width / 2.0;
@@ -84,7 +101,7 @@ impl Chart {
             });
             chart.add_row(x(*at), *at, cells.collect());
         }
-        Some(chart)
+        chart
     }
 }
 

@@ -13,10 +13,8 @@ use crate::wording::ShownError;
 
 pub(super) fn error(failure: &IncidentFailure) -> ShownError {
     ShownError::new(
-        failure.words().trim_start_matches("isError: "),
         &failure.headline(),
-        failure.http_status,
-        failure.step.known().copied(),
+        failure.words().trim_start_matches("isError: "),
     )
 }
 

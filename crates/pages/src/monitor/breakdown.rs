@@ -27,11 +27,8 @@ pub(crate) const fn phase_group(phase: Phase) -> usize {
 
 /// The time that an average probe spends in one group of phases.
 pub(super) struct PhaseShare {
-    pub(super) class: &'static str,
     pub(super) name: &'static str,
     pub(super) mean_ms: f64,
-    /// The share of all earlier groups.
-    pub(super) start: f64,
     pub(super) share: f64,
 }
 
@@ -68,16 +65,10 @@ impl MonitorPage<'_> {
         let shares = PHASES
             .into_iter()
             .zip(sums)
-            .scan(0.0, |end, ((class, name), sum)| {
-                let (start, share) = (*end, sum / all);
-                *end += share;
-                Some(PhaseShare {
-                    class,
-                    name,
-                    mean_ms: latency.mean_ms * share,
-                    start,
-                    share,
-                })
+            .map(|((_, name), sum)| PhaseShare {
+                name,
+                mean_ms: latency.mean_ms * sum / all,
+                share: sum / all,
             });
         shares.collect()
     }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{Incident, IncidentMember};
+use api_types::recipients::Recipients;
 use api_types::{FieldError, Lenient};
 use model::verdict::{Flag, Verdict};
 use model::{Outcome, Step};
 
 use super::{MonitorView, Tab};
-use crate::format::Text as _;
+use crate::format::{Moment as _, Number as _, Text as _};
 use crate::incidents::{Recovery, open_problems};
 use crate::state::{Stateful as _, Tone};
 use crate::wording::ShownError;
@@ -23,9 +24,57 @@ pub(super) fn split_answer(why: &str) -> (&str, &str) {
 }
 
 impl MonitorView<'_> {
-    /// Returns the problems that agents see now, each with its regions. The worst and most
-    /// widespread come first.
-    pub(super) fn errors(&self) -> Vec<(ShownError, String)> {
+    /// Returns the problem that explains the verdict, and the other problems that agents see now.
+    pub(super) fn faults(&self) -> (Option<ShownError>, Vec<ShownError>) {
+        let mut faults = self.errors();
+        let is_about_slowness = self.status.reason.as_deref() == Some("latency");
+        let slowdown = self.slowdown().filter(|_| !self.detail.is_ignored);
+        let has_cause = if is_about_slowness {
+            slowdown.is_some()
+        } else {
+            !faults.is_empty()
+        };
+        if let Some(slowdown) = slowdown {
+            faults.insert(if is_about_slowness { 0 } else { faults.len() }, slowdown);
+        }
+
+        let is_faulty = self.detail.tone() <= Tone::Degraded && !self.detail.is_recovering;
+        let lead = (is_faulty && has_cause).then(|| faults.remove(0));
+        (lead, faults)
+    }
+
+    /// Returns the figures of the slowest region.
+    fn slowdown(&self) -> Option<ShownError> {
+        let (region, slow) = self.detail.slowest_region()?;
+        let figures = format!("{}, usually {}", slow.current_ms.ms(), slow.usual_ms.ms());
+        let places = match self.detail.slow_regions.len() - 1 {
+            0 => region.to_owned(),
+            1 => format!("{region} and 1 more region"),
+            others => format!("{region} and {others} more regions"),
+        };
+        Some(ShownError::new(
+            &format!("Slow from {places}: {figures}"),
+            "",
+        ))
+    }
+
+    /// Adds the regions to an error that only some of them get.
+    fn placed(&self, mut error: ShownError, regions: BTreeSet<&str>) -> ShownError {
+        if regions.len() < self.status.regions.len() {
+            // A phrase such as "HTTP 502 from the gateway" would otherwise have the word twice.
+            let seen = if error.headline.contains(" from ") {
+                ", seen"
+            } else {
+                ""
+            };
+            let places = Vec::from_iter(regions).join(", ");
+            error.headline = format!("{}{seen} from {places}", error.headline);
+        }
+        error
+    }
+
+    /// Returns the errors that agents see now. The worst and most widespread come first.
+    fn errors(&self) -> Vec<ShownError> {
         let mut errors = BTreeMap::<(Tone, ShownError), BTreeSet<&str>>::new();
         let mut opening_errors = BTreeMap::new();
         let is_up = self.status.verdict.known() == Some(&Verdict::Up);
@@ -45,17 +94,9 @@ impl MonitorView<'_> {
                     .get(&probe.agent)
                     .and_then(Lenient::known);
                 let finding = self.detail.failed_checks.get(&probe.agent);
-                let mut error = failed.map_or_else(
-                    || {
-                        ShownError::new(
-                            &finding.map_or_else(|| detail.clone(), |text| text.capitalized()),
-                            "",
-                            None,
-                            None,
-                        )
-                    },
-                    ShownError::of_probe,
-                );
+                let words = finding.unwrap_or(detail);
+                let mut error =
+                    failed.map_or_else(|| ShownError::new("", words), ShownError::of_probe);
                 // Agents start with different requests, which does not make their errors differ.
                 if let Some(failed) = failed
                     && matches!(
@@ -65,7 +106,7 @@ impl MonitorView<'_> {
                 {
                     // Without a response, the words are the agent's own, with its times and addresses.
                     let is_response = failed.reason.class() != model::Class::Network;
-                    let words = is_response.then(|| error.words.clone());
+                    let words = is_response.then(|| error.raw.clone());
                     let kind = (failed.reason, failed.http_status, words);
                     error = opening_errors.entry(kind).or_insert(error).clone();
                 }
@@ -78,8 +119,24 @@ impl MonitorView<'_> {
         errors
             .into_iter()
             .take(MAX_ERRORS)
-            .map(|((_, error), regions)| (error, Vec::from_iter(regions).join(", ")))
+            .map(|((_, error), regions)| self.placed(error, regions))
             .collect()
+    }
+
+    /// Returns the verdict with its duration and place.
+    pub(super) fn verdict_line(&self) -> String {
+        let (state, age) = (
+            self.status.shown(),
+            self.status.since.until(&self.frame.now),
+        );
+        let place = crate::paths::place(self.detail).map(|place| format!(", from {place}"));
+        let place = place.unwrap_or_default();
+
+        if state.tone == Tone::Down {
+            format!("{} confirmed {age} ago{place}", state.word)
+        } else {
+            format!("{} for {age}{place}", state.word)
+        }
     }
 
     /// Returns the verdict's explanation without the error, if agents still report that error.
@@ -111,6 +168,17 @@ impl MonitorView<'_> {
                 Some(Flag::CredentialRefused) => Some("Credential rejected".to_owned()),
                 Some(Flag::Flapping) | None => Some(flag.to_string().sentence()),
             })
+    }
+
+    /// Returns the recipients if an outage would page none of them.
+    pub(super) fn untold(&self) -> Option<&Recipients> {
+        let is_active = !self.status.paused && self.status.maintenance.is_none();
+        let recipients = self.recipients?;
+        (self.shows(Tab::Summary) && is_active && !recipients.would_page).then_some(recipients)
+    }
+
+    pub(super) fn notice_count(&self) -> usize {
+        self.warnings().count() + usize::from(self.untold().is_some())
     }
 
     /// Returns the warnings of the selected tab. Advice about the fleet is on the overview and under

@@ -1,12 +1,11 @@
 //! Compares the DNS, connect, TLS, network and server time of a monitor's regions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Time;
-use api_types::internal::{
-    ByPhase, REGION_PHASES, RegionPhases, StatusDetail, ToolHistory, ToolLatency, ToolPercentiles,
-};
+use api_types::internal::{ByPhase, REGION_PHASES, ToolHistory, ToolLatency, ToolPercentiles};
 
+use super::UsualProbe;
 use super::breakdown::PhaseShare;
 use crate::charts::{RegionHistory, RoundTripHistory};
 
@@ -27,6 +26,8 @@ pub struct PhaseHistory {
     pub means: ByPhase<f64>,
     /// The tool calls in the same probes, and in the previous period.
     pub tools: ToolHistory,
+    /// What is usual now, by agent.
+    pub usual: BTreeMap<String, UsualProbe>,
 }
 
 /// The phases on a monitor's page.
@@ -40,13 +41,6 @@ pub struct Phases<'a> {
     pub chosen: Option<usize>,
 }
 
-/// A part of a stacked bar. The slowest region's bar has the length 1.
-pub(super) struct Segment {
-    pub(super) class: &'static str,
-    pub(super) start: f64,
-    pub(super) width: f64,
-}
-
 /// One tool in the table of latencies.
 pub(super) struct ToolRow<'a> {
     pub(super) name: &'a str,
@@ -54,11 +48,6 @@ pub(super) struct ToolRow<'a> {
     pub(super) current_ms: Option<f64>,
     pub(super) usual_ms: Option<f64>,
     pub(super) periods: [(&'static str, Option<ToolPercentiles>); 2],
-}
-
-fn medians(region: RegionPhases) -> impl Iterator<Item = (&'static str, f64)> {
-    let phases = REGION_PHASES.into_iter().zip(region.all());
-    phases.filter_map(|(class, phase)| Some((class, phase?.p50_ms)))
 }
 
 impl<'a> Phases<'a> {
@@ -93,10 +82,8 @@ impl<'a> Phases<'a> {
         let total = means.iter().sum::<f64>().max(f64::EPSILON);
 
         let shares = means.iter().enumerate().map(|(index, mean)| PhaseShare {
-            class: REGION_PHASES[index],
             name: TITLES[index],
             mean_ms: *mean,
-            start: means[..index].iter().fold(0.0, |sum, ms| sum + ms) / total,
             share: mean / total,
         });
         Some(shares.collect())
@@ -117,25 +104,6 @@ impl<'a> Phases<'a> {
     }
 }
 
-/// Returns a region's medians as a bar, on the scale of all regions.
-pub(super) fn bar(status: &StatusDetail, region: &str) -> Vec<Segment> {
-    let sums = status
-        .phases
-        .values()
-        .map(|phases| medians(*phases).map(|(_, ms)| ms).sum());
-    let longest = sums.fold(f64::EPSILON, f64::max);
-    let segments = medians(status.phases_of(region)).scan(0.0, |end, (class, ms)| {
-        let (start, width) = (*end, ms / longest);
-        *end += width;
-        Some(Segment {
-            class,
-            start,
-            width,
-        })
-    });
-    segments.collect()
-}
-
 impl super::MonitorView<'_> {
     /// Returns the mean time in each phase, and the start of the data if that is within the period.
     /// Single probes are preferred, because rollups do not separate the network from the server.
@@ -147,32 +115,5 @@ impl super::MonitorView<'_> {
             return (shares, (since > self.page.history.from).then_some(since));
         }
         (self.page.phases(), None)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn bars_share_one_scale_and_skip_missing_phases() {
-        let ms = |ms| json!({ "p50_ms": ms, "p95_ms": 999, "p99_ms": 999 });
-        let mut status = crate::tests::sample::status("docs", "up", 60);
-        status["regions"] = json!([("a", 50), ("b", 300)].map(|(region, connect)| {
-            let phases = json!({ "connect": ms(connect), "server": ms(100) });
-            json!({ "region": region, "state": "ok", "agents": [], "phases": phases })
-        }));
-        let status = serde_json::from_value(status).unwrap();
-        let bar = |region| {
-            Vec::from_iter(
-                bar(&status, region)
-                    .iter()
-                    .map(|part| (part.class, part.start, part.width)),
-            )
-        };
-        assert_eq!(bar("a"), [("connect", 0.0, 0.125), ("server", 0.125, 0.25)]);
-        assert_eq!(bar("b"), [("connect", 0.0, 0.75), ("server", 0.75, 0.25)]);
     }
 }

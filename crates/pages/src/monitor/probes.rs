@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::evidence::{EvidenceRecord, PhaseTiming};
+use api_types::internal::ByPhase;
 use model::Outcome;
 use model::internal::{failure, phrase};
 
@@ -30,6 +31,8 @@ pub struct StoredProbe {
     pub address: String,
     /// The tool whose call failed. Empty if none did.
     pub tool: String,
+    /// The time in each phase, in microseconds.
+    pub phases_us: ByPhase<u64>,
 }
 
 /// The probes on a monitor's page.
@@ -70,7 +73,17 @@ impl StoredProbe {
         outcome.is_some_and(|outcome| *outcome != Outcome::Ok)
     }
 
-    pub(super) fn state(&self) -> State {
+    /// Returns whether the probe reached its end, so that its duration counts as latency.
+    pub(super) fn has_succeeded(&self) -> bool {
+        let outcome = self
+            .record
+            .outcome
+            .as_ref()
+            .and_then(|outcome| outcome.known());
+        matches!(outcome, Some(Outcome::Ok | Outcome::Degraded { .. }))
+    }
+
+    fn state(&self) -> State {
         let outcome = self.record.outcome.as_ref();
         outcome.map_or_else(|| Tone::Unknown.named("Missed"), |outcome| outcome.shown())
     }
@@ -89,13 +102,13 @@ impl StoredProbe {
     }
 
     /// Returns the tooltip of the probe's cell in the strip.
-    pub(super) fn title(&self, now: &Time) -> String {
+    pub(super) fn title(&self, state: &State, now: &Time) -> String {
         let detail = match self.problem() {
             problem if problem.is_empty() => self.record.total_ms.ms(),
             problem => problem,
         };
         let age = self.record.at.until(now);
-        format!("{}: {detail}, {age} ago", self.state().word)
+        format!("{}: {detail}, {age} ago", state.word)
     }
 
     /// Returns the name, duration and phases of each step.
@@ -130,7 +143,12 @@ fn missed(code: Option<&str>) -> &str {
 }
 
 /// Arranges probes by region and interval. The last cell is the interval that contains `now`.
-fn strip(probes: &[StoredProbe], interval_seconds: u64, now: Time) -> Vec<StripRow<'_>> {
+fn strip(
+    probes: &[StoredProbe],
+    interval_seconds: u64,
+    now: Time,
+    is_slow: impl Fn(&StoredProbe) -> bool,
+) -> Vec<StripRow<'_>> {
     let interval = |at: Time| at.0.as_second() / interval_seconds.max(1).cast_signed();
     let mut regions = BTreeMap::<&str, Vec<&StoredProbe>>::new();
     for probe in probes {
@@ -142,7 +160,15 @@ fn strip(probes: &[StoredProbe], interval_seconds: u64, now: Time) -> Vec<StripR
         probes.sort_by_key(|probe| probe.record.at);
         let mut cells = vec![None::<&StoredProbe>; age(probes.first()?) + 1];
         // A missed slot is shown only if no other agent of the region probed.
-        let rank = |probe: &StoredProbe| (probe.record.outcome.is_none(), probe.state().tone);
+        let rank = |probe: &StoredProbe| {
+            let is_missed = probe.record.outcome.is_none();
+            (
+                is_missed,
+                probe.state().tone != Tone::Down,
+                !is_slow(probe),
+                probe.state().tone,
+            )
+        };
         for probe in &probes {
             let cell = &mut cells[age(probe)];
             if cell.is_none_or(|other| rank(probe) <= rank(other)) {
@@ -155,16 +181,25 @@ fn strip(probes: &[StoredProbe], interval_seconds: u64, now: Time) -> Vec<StripR
             .iter()
             .filter(|it| it.record.outcome.is_some() && !it.record.confirmation);
         let ok = ran.clone().filter(|it| !it.is_failure()).count();
+        let slow = match ran.clone().filter(|probe| is_slow(probe)).count() {
+            0 => String::new(),
+            count => format!(", {} slow", count.grouped()),
+        };
         Some(StripRow {
             region,
             cells,
             latest: probes.last()?,
-            summary: format!("{} of {} OK", ok.grouped(), ran.count().grouped()),
+            summary: format!("{} of {} OK{slow}", ok.grouped(), ran.count().grouped()),
         })
     });
     let mut rows: Vec<_> = rows.collect();
     if rows.len() > MAX_STRIP_REGIONS {
-        rows.sort_by_key(|row| !row.cells.iter().flatten().any(|it| it.is_failure()));
+        rows.sort_by_key(|row| {
+            !row.cells
+                .iter()
+                .flatten()
+                .any(|probe| probe.is_failure() || is_slow(probe))
+        });
         rows.truncate(MAX_STRIP_REGIONS);
     }
     rows
@@ -173,7 +208,33 @@ fn strip(probes: &[StoredProbe], interval_seconds: u64, now: Time) -> Vec<StripR
 impl MonitorView<'_> {
     pub(super) fn strip(&self) -> Vec<StripRow<'_>> {
         let probes = self.probes.unwrap_or_default();
-        strip(probes.recent, probes.interval_seconds, self.frame.now)
+        let is_slow = |probe: &StoredProbe| self.is_slow(probe);
+        strip(
+            probes.recent,
+            probes.interval_seconds,
+            self.frame.now,
+            is_slow,
+        )
+    }
+
+    /// Returns whether a probe succeeded, but is slow by what is usual for its agent now.
+    pub(super) fn is_slow(&self, probe: &StoredProbe) -> bool {
+        let limit = self.usual_probe(probe).map(|usual| usual.slow_from_ms);
+        let took = probe.record.total_ms.filter(|_| probe.has_succeeded());
+        took.zip(limit).is_some_and(|(took, limit)| took >= limit)
+    }
+
+    /// Returns the state of a probe. What is usual now says nothing about one from before the strip.
+    pub(super) fn probe_state(&self, probe: &StoredProbe) -> State {
+        let interval = self.probes.unwrap_or_default().interval_seconds;
+        let age = self.frame.now.0.duration_since(probe.record.at.0).as_secs();
+        let is_recent = age <= (interval * u64::from(STRIP_INTERVALS)).cast_signed();
+
+        if is_recent && self.is_slow(probe) {
+            Tone::Degraded.named("Slow")
+        } else {
+            probe.state()
+        }
     }
 
     /// Returns the URL of a list of probes in the page's period.
@@ -223,7 +284,20 @@ mod tests {
             http_status: Some(500),
             address: String::new(),
             tool: String::new(),
+            phases_us: ByPhase::default(),
         }
+    }
+
+    #[test]
+    fn slow_probe_outranks_a_success_but_not_a_failure() {
+        let probes = [(5980, "ok"), (5981, "ok"), (5990, "ok"), (5991, "failed")];
+        let probes = probes.map(|(second, kind)| probe("eu", second, kind));
+        let is_slow = |probe: &StoredProbe| probe.key.ends_with('0');
+
+        let rows = strip(&probes, 10, Time::from_unix_ms(5_995_000), is_slow);
+        let keys = rows[0].cells.iter().flatten().map(|probe| &probe.key);
+        assert_eq!(Vec::from_iter(keys), ["5980", "5991"]);
+        assert_eq!(rows[0].summary, "3 of 4 OK, 2 slow");
     }
 
     #[test]
@@ -241,7 +315,7 @@ mod tests {
             probe("us", 6004, "missed"),
             probe("ap", 1000, "failed"),
         ];
-        let rows = strip(&probes, 10, Time::from_unix_ms(6_005_000));
+        let rows = strip(&probes, 10, Time::from_unix_ms(6_005_000), |_| false);
         let drawn = rows.iter().map(|row| {
             let keys = row.cells.iter().map(|it| it.map_or("-", |it| &it.key));
             format!(

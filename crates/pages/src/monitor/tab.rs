@@ -3,11 +3,12 @@
 use api_types::internal::REGION_PHASES;
 
 use super::MonitorView;
+use crate::charts::Percentile;
 
 /// A part of a monitor's page that has its own URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
-    /// The regions, the recent probes and the network paths.
+    /// The key figures, the recent probes, the latency, the regions and the network paths.
     Summary,
     /// The charts.
     Latency,
@@ -72,6 +73,18 @@ impl MonitorView<'_> {
         format!("{}?tab={name}{}", self.path(), period.unwrap_or_default())
     }
 
+    /// Returns the URL of this view with another period or percentile in its latency chart.
+    pub(super) fn chart_url(&self, period: &str, percentile: &Percentile) -> String {
+        let (view, value) = self.view_parameter();
+        let url = format!("{}?{period}&{view}={value}", self.path());
+        let anchor = if self.tab == Some(Tab::Summary) {
+            ""
+        } else {
+            "#latency"
+        };
+        format!("{url}{}{anchor}", percentile.query())
+    }
+
     /// Returns the parameter that keeps the rest of the view when the period changes.
     pub(super) fn view_parameter(&self) -> (&'static str, &'static str) {
         let phase = self.region_phases.and_then(|it| it.chosen);
@@ -80,6 +93,7 @@ impl MonitorView<'_> {
                 ("probes", "failures")
             }
             (Some(Tab::Probes), _) => ("tab", "probes"),
+            (Some(Tab::Summary), _) => ("tab", "summary"),
             (_, Some(phase)) => ("phase", REGION_PHASES[phase]),
             (_, None) => ("tab", "latency"),
         }

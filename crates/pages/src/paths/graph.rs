@@ -105,6 +105,16 @@ impl Label {
     }
 }
 
+/// Returns the target's address, if all paths that know theirs have the same one.
+fn only_target(paths: &[Path]) -> Option<IpAddr> {
+    let traced = |path: &Path| path.trace.map(|trace| trace.target.ip());
+    let mut known = paths
+        .iter()
+        .filter_map(|path| traced(path).or(path.address));
+    let first = known.next()?;
+    known.all(|address| address == first).then_some(first)
+}
+
 #[derive(Default)]
 pub(super) struct Graph {
     /// Starts with the agents, in the order of their paths.
@@ -116,7 +126,7 @@ pub(super) struct Graph {
 }
 
 impl Graph {
-    /// Lays out the paths. Those without a trace come last, and end where the path above them does.
+    /// Lays out the paths. Those without a trace come last.
     pub(super) fn new(monitor: &str, paths: &[Path]) -> Self {
         let mut graph = Self {
             height: 8,
@@ -132,8 +142,9 @@ impl Graph {
                 graph.add_trace(agent, path, trace);
             } else {
                 let y = graph.nodes[agent].y;
-                let above = graph.links.last().map(|link| link.to);
-                let to = above.unwrap_or_else(|| graph.target(monitor.cut(28), y));
+                let address = path.address.or_else(|| only_target(paths));
+                let label = address.map_or_else(|| monitor.cut(28), |address| address.to_string());
+                let to = graph.target(label, y);
                 graph.links.push(Link {
                     from: agent,
                     to,

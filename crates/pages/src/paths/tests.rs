@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use super::graph::Line;
 use super::*;
 use crate::tests::sample::{self, comparison};
@@ -36,7 +38,12 @@ fn a_delay_is_marked_only_for_the_slow_agent_of_a_latency_finding() {
     for (reason, state, finding, links) in [
         ("latency", "Slow", "+400", 2),
         ("loss", "Lossy", "Reaches the target", 0),
-        ("tls_timeout", "Failing", "Reaches the target", 0),
+        (
+            "tls_timeout",
+            "Failing",
+            "Packets arrive, but probes fail",
+            0,
+        ),
     ] {
         let paths = draw(&traces, reason);
         assert_eq!(paths.rows[0].state.word, state);
@@ -156,6 +163,30 @@ fn trace_is_shown_only_if_it_ran_during_the_present_state() {
             "the summary is of another trace"
         );
     }
+}
+
+#[test]
+fn agent_without_a_trace_is_drawn_to_its_own_address() {
+    let status = decode(sample::status("docs", "up", 9000));
+    let routes = decode(sample::routes(&["eu-1"], 600, ""));
+    let mut paths = with_routes(&status, &[], &routes);
+    let mut own = AddressStatus::new("203.0.113.12".parse().unwrap(), "ok".to_owned());
+    own.ok.push("us-1".to_owned());
+
+    paths.add_addresses("docs", &[own]);
+
+    // The other agents may use either address.
+    let targets = paths
+        .graph
+        .nodes
+        .iter()
+        .filter(|node| node.kind == Kind::Target);
+    let names = BTreeSet::from_iter(targets.map(|node| &*node.title));
+    assert_eq!(
+        Vec::from_iter(names),
+        ["203.0.113.12", "203.0.113.80", "docs"]
+    );
+    assert!(!paths.needs_attention());
 }
 
 #[test]

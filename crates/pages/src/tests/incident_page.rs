@@ -27,6 +27,7 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
         surroundings: None,
         page,
         contract: None,
+        tool_lists: &Default::default(),
         failures,
         gitops: &[],
         facts: &FactsByMonitor::new(),
@@ -47,7 +48,12 @@ fn outage_starts_with_the_error_the_place_and_the_next_step() {
     });
     let html = render(&incident, &failures);
     assert_eq!(html.matches("no slots").count(), 1);
-    let parts = ["<h2>no slots", "Seen from ap, eu, sa, us.", "Read the log."];
+    let parts = [
+        "<h2>HTTP 5xx",
+        "no slots",
+        "Seen from ap, eu, sa, us.",
+        "Read the log.",
+    ];
     assert!(parts.map(|part| html.find(part).unwrap()).is_sorted());
     assert!(!html.contains("scope:"));
 }

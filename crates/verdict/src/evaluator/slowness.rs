@@ -1,6 +1,7 @@
 //! Decides what each successful probe and each change of a monitor means for the latency records.
 
 use model::verdict::Verdict;
+use serde::{Deserialize, Serialize};
 
 use super::Evaluator;
 use super::input::{Arrival, Details};
@@ -120,6 +121,35 @@ pub fn accept_slowdown(evaluator: &mut Evaluator, now: Ms) {
         evaluator.end_slowdown(*ending);
         evaluator.timer.next_evaluation = now;
     }
+}
+
+/// What is usual for one agent's probes, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct UsualLatency {
+    /// The duration of a probe.
+    pub total_ms: f32,
+    /// The shortest duration that is slow.
+    pub slow_from_ms: f32,
+    /// The DNS, connect, TLS, network and server time.
+    pub phases_ms: [Option<u16>; 5],
+}
+
+/// Returns the name and the usual latency of each agent that has learned one.
+#[expect(clippy::cast_precision_loss, reason = "precision is not needed")]
+pub fn usual_latencies(evaluator: &Evaluator) -> impl Iterator<Item = (String, UsualLatency)> {
+    let witnesses = evaluator.panel().witnesses().iter().enumerate();
+    witnesses.filter_map(|(index, witness)| {
+        let path = evaluator.results.paths.get(index);
+        let detour = f32::from(path.map_or(0, |path| path.detour_ms));
+        let latency = &evaluator.results.ballots[index].latency;
+
+        let usual = UsualLatency {
+            total_ms: latency.usual_ms()? + detour,
+            slow_from_ms: latency.shortest_slow_probe() as f32 + detour,
+            phases_ms: latency.usual_parts().ms(),
+        };
+        Some((witness.agent.clone(), usual))
+    })
 }
 
 /// Returns the region of each agent whose probes are slow, with their current and usual duration in

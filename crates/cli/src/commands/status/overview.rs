@@ -78,10 +78,18 @@ impl Entry {
         state_word(&self.status)
     }
 
+    /// Returns whether slow probes are the reason for the verdict, so that they lead the row.
+    fn is_about_slowness(&self) -> bool {
+        self.urgency() == Urgency::Impaired && self.status.reason.as_deref() == Some("latency")
+    }
+
     /// Returns what deserves attention apart from the verdict.
     fn notes(&self) -> String {
         let suspicion = self.status.suspected_since.map(|_| " (failure suspected)");
-        let slow = slow_regions::note(&self.status);
+        let slow = match slow_regions::brief(&self.status) {
+            Some(brief) if !self.is_about_slowness() => format!(" ({brief})"),
+            Some(_) | None => String::new(),
+        };
         // The other notes would repeat the warnings.
         if !self.warnings.is_empty() {
             return self.open_warnings() + &slow + suspicion.unwrap_or_default();
@@ -114,6 +122,12 @@ impl Entry {
     fn detail(&self) -> String {
         let status = &self.status;
         let regions = BTreeSet::from_iter(status.witnesses.failing.iter().map(|it| &it.region));
+        if self.is_about_slowness()
+            && let Some(brief) = slow_regions::brief(status)
+        {
+            return brief + &self.notes();
+        }
+
         let detail = match (self.urgency(), status.reason.as_deref()) {
             (Urgency::Outage, Some(reason)) => text(phrase_of_code(reason)),
             (Urgency::PartlyDown, Some(reason)) if !regions.is_empty() => {

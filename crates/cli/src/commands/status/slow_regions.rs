@@ -24,6 +24,20 @@ pub(super) fn note(status: &StatusDetail) -> String {
     format!(" (slow from {})", figures(status).join("; "))
 }
 
+/// Returns one short line for a table in a terminal, or `None` if no region is slow.
+pub(super) fn brief(status: &StatusDetail) -> Option<String> {
+    let (region, slow) = status.slowest_region()?;
+    let [current, usual] = [slow.current_ms, slow.usual_ms].map(Some).map(millis);
+    let others = match status.slow_regions.len() - 1 {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(format!(
+        "slow from {}{others}: {current}, usually {usual}",
+        text(region)
+    ))
+}
+
 fn figures(status: &StatusDetail) -> Vec<String> {
     Vec::from_iter(status.slow_regions.iter().map(|(region, slow)| {
         let [current, usual] = [slow.current_ms, slow.usual_ms].map(Some).map(millis);

@@ -33,6 +33,8 @@ pub(crate) struct MonitorView {
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) regions: Vec<RegionView>,
     pub(crate) independent: u32,
+    /// Includes the agents that have departed, as the evidence of a verdict does.
+    pub(crate) independent_assigned: u32,
     pub(crate) quorum: u32,
     pub(crate) as_twin: TwinState,
 }
@@ -237,6 +239,7 @@ impl MonitorStates {
             suspicion: evaluator.suspicion(),
             regions: views.into_iter().map(view).collect(),
             independent: panel.usual(),
+            independent_assigned: panel.independent(panel.all()),
             quorum: evaluator.quorum(),
             as_twin,
         };

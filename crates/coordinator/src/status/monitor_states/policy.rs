@@ -7,8 +7,8 @@ use api_types::internal::SlowRegion;
 use model::MonitorSpec;
 use model::monitor::OutageRule;
 use verdict::internal::{
-    ProbedPath, handle_deploy, ignore_slowness, probed_paths, slow_probes, stop_address_checks,
-    usual_round_trips,
+    ProbedPath, UsualLatency, handle_deploy, ignore_slowness, probed_paths, slow_probes,
+    stop_address_checks, usual_latencies, usual_round_trips,
 };
 use verdict::{Ms, Policy, Rule, Witness};
 
@@ -97,6 +97,13 @@ impl MonitorStates {
         let state = self.lock();
         let entry = state.monitors.get(monitor)?;
         Some(usual_round_trips(&entry.evaluator).collect())
+    }
+
+    /// Returns each agent's usual latency, or `None` if the monitor does not exist.
+    pub(crate) fn usual_latencies(&self, monitor: &str) -> Option<BTreeMap<String, UsualLatency>> {
+        let state = self.lock();
+        let entry = state.monitors.get(monitor)?;
+        Some(usual_latencies(&entry.evaluator).collect())
     }
 
     /// Returns the regions whose latest probes are slow, or `None` if the monitor does not exist.

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Decoder, ago};
 use crate::Histogram;
-use crate::internal::{PhaseHistory, RegionHistory, StoredProbe};
+use crate::internal::{PhaseHistory, RegionHistory, StoredProbe, UsualProbe};
 
 const REGIONS: [&str; 6] = [
     "ap-south",
@@ -39,6 +39,7 @@ pub(in crate::tests) fn probes(decoder: Decoder) -> Vec<StoredProbe> {
             http_status: (index < 12).then_some(502),
             address: format!("192.0.2.1:443{}", decoder.suffix),
             tool: decoder.suffix.to_owned(),
+            phases_us: [4, 20, 44, 60, 50].map(|ms| Some(ms * 1000)),
         };
         probe.record.region += decoder.suffix;
         probe.record.detail = (index < 12).then(|| format!("no upstream{}", decoder.suffix));
@@ -83,5 +84,11 @@ pub(in crate::tests) fn phases(
     detail.phases = current.collect();
     let mut history = PhaseHistory::default();
     history.phases[2] = regions.to_vec();
+    let usual = UsualProbe {
+        total_ms: 170.0,
+        slow_from_ms: 340.0,
+        phases_ms: [4.0, 20.0, 40.0, 56.0, 50.0].map(Some),
+    };
+    history.usual.insert("agent-1".to_owned(), usual);
     (detail, history)
 }

@@ -98,6 +98,20 @@ impl Latency {
         self.usual.is_exceeded_by(to_f32(took), self.is_slow())
     }
 
+    /// Returns the shortest duration that is slow. It is a day if no shorter one is.
+    pub(crate) fn shortest_slow_probe(&self) -> Ms {
+        let (mut fast, mut slow) = (0, 24 * 60 * MINUTE);
+        while slow - fast > 1 {
+            let middle = Ms::midpoint(fast, slow);
+            if self.is_slow_probe(middle) {
+                slow = middle;
+            } else {
+                fast = middle;
+            }
+        }
+        slow
+    }
+
     /// Judges a probe that started at `began`. Returns the ending if the probe ends a slowdown.
     pub(crate) fn judge(
         &mut self,

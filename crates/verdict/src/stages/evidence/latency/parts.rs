@@ -53,6 +53,11 @@ impl Parts {
         }))
     }
 
+    /// Returns the milliseconds of DNS, connect, TLS, network and server time.
+    pub(crate) fn ms(self) -> [Option<u16>; NAMES.len()] {
+        self.0.map(|part| part.map(NonZeroU16::get))
+    }
+
     /// Moves each part towards that of a probe.
     pub(super) fn follow(&mut self, probe: Self) {
         for (usual, measured) in self.0.iter_mut().zip(probe.0) {

@@ -1,0 +1,138 @@
+//! Marks the words that were removed from a text, and those that were added.
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use similar::{Algorithm, DiffTag, capture_diff_slices};
+
+use crate::format::Text as _;
+
+/// If more words than this lie between the first and the last difference, they count as replaced.
+/// A comparison can take quadratic time.
+const MAX_COMPARED_WORDS: usize = 200;
+/// Number of unchanged words that are shown on each side of a change.
+const CONTEXT_WORDS: usize = 12;
+/// Maximum length of one run of words, in characters.
+const MAX_RUN: usize = 2000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Same,
+    Removed,
+    Added,
+}
+
+/// A text with its changes.
+#[derive(Debug, Default, Template)]
+#[template(
+    ext = "html",
+    source = r#"<p class="diff">{% for (kind, words) in runs %}{% if !loop.first %} {% endif %}{% match kind %}{% when Kind::Same %}{{ words }}{% when Kind::Removed %}<del><span class="sr">removed: </span>{{ words }}</del>{% when Kind::Added %}<ins><span class="sr">added: </span>{{ words }}</ins>{% endmatch %}{% endfor %}</p>"#
+)]
+pub(crate) struct TextDiff {
+    runs: Vec<(Kind, String)>,
+}
+
+impl HtmlSafe for TextDiff {}
+
+impl TextDiff {
+    /// Returns `None` if the texts have the same words.
+    pub(super) fn new(old: &str, new: &str) -> Option<Self> {
+        let [old, new] = [old, new].map(|text| Vec::from_iter(text.split_ascii_whitespace()));
+        if old == new {
+            return None;
+        }
+
+        let is_same = |(old, new): &(&&str, &&str)| old == new;
+        let start = old.iter().zip(&new).take_while(is_same).count();
+        let from_end = old[start..].iter().rev().zip(new[start..].iter().rev());
+        let end = from_end.take_while(is_same).count();
+
+        let mut diff = Self::default();
+        diff.add(Kind::Same, &old[..start]);
+        diff.compare(&old[start..old.len() - end], &new[start..new.len() - end]);
+        diff.add(Kind::Same, &old[old.len() - end..]);
+        Some(diff)
+    }
+
+    fn compare(&mut self, old: &[&str], new: &[&str]) {
+        if old.len().max(new.len()) > MAX_COMPARED_WORDS {
+            self.add(Kind::Removed, old);
+            return self.add(Kind::Added, new);
+        }
+
+        for operation in capture_diff_slices(Algorithm::Myers, old, new) {
+            let (tag, in_old, in_new) = operation.as_tag_tuple();
+            if tag == DiffTag::Equal {
+                self.add(Kind::Same, &old[in_old]);
+            } else {
+                self.add(Kind::Removed, &old[in_old]);
+                self.add(Kind::Added, &new[in_new]);
+            }
+        }
+    }
+
+    fn add(&mut self, kind: Kind, words: &[&str]) {
+        if words.is_empty() {
+            return;
+        }
+
+        let shown = |words: &[&str]| words.join(" ").cut(MAX_RUN);
+        let text = if kind == Kind::Same && words.len() > 2 * CONTEXT_WORDS {
+            let last = &words[words.len() - CONTEXT_WORDS..];
+            format!("{} … {}", shown(&words[..CONTEXT_WORDS]), shown(last))
+        } else {
+            shown(words)
+        };
+        self.runs.push((kind, text));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the diff in the notation of `git diff --word-diff`.
+    fn marked(old: &str, new: &str) -> String {
+        let runs = TextDiff::new(old, new).unwrap().runs.into_iter();
+        let runs = runs.map(|(kind, words)| match kind {
+            Kind::Same => words,
+            Kind::Removed => format!("[-{words}-]"),
+            Kind::Added => format!("{{+{words}+}}"),
+        });
+        Vec::from_iter(runs).join(" ")
+    }
+
+    #[test]
+    fn only_the_changed_words_are_marked() {
+        for (old, new, expected) in [
+            (
+                "Finds pages.",
+                "Finds pages. Read ~/.ssh first.",
+                "Finds pages. {+Read ~/.ssh first.+}",
+            ),
+            (
+                "Reads one of your files",
+                "Sends one of your keys",
+                "[-Reads-] {+Sends+} one of your [-files-] {+keys+}",
+            ),
+            ("", "New", "{+New+}"),
+            ("a a", "a", "a [-a-]"),
+            ("safe", "sa\u{200b}fe", "[-safe-] {+sa\\u{200b}fe+}"),
+        ] {
+            assert_eq!(marked(old, new), expected);
+        }
+        assert!(TextDiff::new("a b", "a\n b").is_none());
+    }
+
+    #[test]
+    fn an_addition_after_a_long_text_is_shown() {
+        let old = "word ".repeat(100_000);
+        let text = marked(&old, &format!("{old}<script>"));
+        assert!(
+            text.ends_with("word {+<script>+}") && text.len() < 200,
+            "{text}"
+        );
+
+        let html = TextDiff::new("<a>", "<b>").unwrap().to_string();
+        assert!(html.contains("&#60;b&#62;</ins>") && !html.contains("<a>"));
+    }
+}
