@@ -36,8 +36,10 @@ fn panels_have_the_settings_that_their_plugins_need() {
             "barchart" => assert!(options["xField"].is_string(), "{title}"),
             // Frames that are not joined are hidden behind a menu.
             "table" => {
-                let join = &panel["transformations"][0]["id"];
-                assert!(join == "merge" || join == "groupingToMatrix", "{title}");
+                let steps = panel["transformations"].as_array().unwrap();
+                let joins =
+                    |step: &Value| step["id"] == "merge" || step["id"] == "groupingToMatrix";
+                assert!(steps.iter().any(joins), "{title}");
             }
             other => panic!("read the source of {other}, and add its requirements"),
         }

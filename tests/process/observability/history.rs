@@ -2,6 +2,7 @@
 //! mesh cannot produce in minutes.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
 use support::tsdb::{Kind, Tsdb};
 
@@ -34,19 +35,24 @@ fn open_metrics() -> String {
     text + "# EOF\n"
 }
 
+/// Starts a Prometheus in `folder` that holds the samples of an `OpenMetrics` text.
+pub(crate) async fn backfill(folder: &Path, metrics: &[u8]) -> Tsdb {
+    let [input, blocks] =
+        ["history", "prometheus"].map(|name| format!("{}/{name}", folder.display()));
+    std::fs::write(&input, metrics).unwrap();
+    rules::run_successfully(
+        "promtool",
+        &["tsdb", "create-blocks-from", "openmetrics", &input, &blocks],
+    );
+    Tsdb::start(Kind::Prometheus, folder, testbed::free_address()).await
+}
+
 async fn with_history(check: fn(&mut Grafana)) {
     if !is_installed("prometheus") {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let [input, blocks] =
-        ["history", "prometheus"].map(|name| format!("{}/{name}", folder.path().display()));
-    std::fs::write(&input, open_metrics()).unwrap();
-    rules::run_successfully(
-        "promtool",
-        &["tsdb", "create-blocks-from", "openmetrics", &input, &blocks],
-    );
-    let prometheus = Tsdb::start(Kind::Prometheus, folder.path(), testbed::free_address()).await;
+    let prometheus = backfill(folder.path(), open_metrics().as_bytes()).await;
     if let Some(mut grafana) = Grafana::start(prometheus.address) {
         check(&mut grafana);
     }
@@ -79,7 +85,7 @@ async fn missing_data_is_grey() {
 async fn timelines_show_short_outages_and_gaps() {
     with_history(|grafana| {
         for range in [HOUR, WEEK] {
-            let outage = "up (green), failing (red), up (green)";
+            let outage = "up (green), outage (red), up (green)";
             grafana
                 .open("fleet", range)
                 .shows("Verdict history", "docs", outage);
@@ -140,6 +146,13 @@ async fn tables_show_names_and_every_alert() {
             .shows("Agent health", "1000/agent", "1000");
         let fleet = grafana.open("fleet", HOUR);
         fleet.shows("Monitor status by region", "8/monitor\\region", "8");
+        let alerts = fleet.panels["Mesh alerts"]
+            .iter()
+            .filter(|cell| cell.label.ends_with("/severity"));
+        assert_eq!(
+            Vec::from_iter(alerts.map(|cell| &cell.text)),
+            ["critical", "warning"]
+        );
         for name in ["CertificateExpires", "AgentClock", "CoordinatorDown"] {
             let rows = fleet.cells().filter(|cell| cell.text.ends_with(name));
             assert_eq!(rows.count(), 1, "{name}");
@@ -181,6 +194,25 @@ async fn links_open_dashboards_with_data_of_the_same_mesh() {
         let agents = grafana.open("agents", &format!("var-agent=eu-1&{HOUR}"));
         agents.shows("Agent health", "eu-1/region", "eu");
         agents.shows("Agent health", "1000/region", "");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn no_alerts_needs_the_rules_and_every_coordinator() {
+    with_history(|grafana| {
+        let minute =
+            |end: u8| format!("from=2026-01-01T00:00:00.000Z&to=2026-01-01T00:{end}:00.000Z");
+        for (jobs, end, expected) in [
+            ("var-job=quiet", 50, "No alerts"),
+            // This mesh has no rules.
+            ("var-job=staging", 50, ""),
+            ("var-job=quiet&var-job=stopped", 10, "No alerts"),
+            ("var-job=quiet&var-job=stopped", 50, ""),
+        ] {
+            let fleet = grafana.open("fleet", &format!("{jobs}&{}", minute(end)));
+            fleet.shows("Monitor alerts", "No alerts/alertname", expected);
+        }
     })
     .await;
 }

@@ -25,9 +25,9 @@ const ABSENT: &[&str] = &[
     "parallax_open_warning",
 ];
 
-/// Queries that this mesh leaves empty, and which [`super::history`] covers.
+/// Queries that this mesh leaves empty, and which [`super::history`] and [`super::drawing`] cover.
 const EMPTY: [&str; 2] = [
-    "fleet: Mesh alerts",
+    "monitor: Credential expires in (none)",
     "monitor: Certificate expires in (due)",
 ];
 
@@ -229,6 +229,7 @@ async fn view_healthy_mesh(grafana: &mut Grafana) {
     let fleet = [
         ("Outages", "", "0 (green)"),
         ("Impaired", "", "0 (green)"),
+        ("Monitor status by region", "docs/Verdict", "up (green)"),
         ("Monitor status by region", "docs/eu", "up (green)"),
     ];
     until_shown(grafana, "fleet", "", &fleet).await;
@@ -237,7 +238,7 @@ async fn view_healthy_mesh(grafana: &mut Grafana) {
         ("Contract", "", "matches (green)"),
         ("Protocol", "", "2025-11-25 streamable_http (blue)"),
         ("Verdict and region history", "verdict", "up (green)"),
-        ("Credential expires in", "", "No data (grey)"),
+        ("Credential expires in", "", "none (blue)"),
     ];
     until_shown(grafana, "monitor", "var-monitor=docs", &docs).await;
     let peers = [
@@ -263,13 +264,16 @@ async fn view_faults(grafana: &mut Grafana) {
         ("Monitor status by region", "docs/eu", "failing (red)"),
         ("Monitor status by region", "docs/ap", "up (green)"),
         ("Monitor status by region", "docs/us", "unknown (grey)"),
-        ("Verdict history", "tickets", "failing (red)"),
+        ("Verdict history", "tickets", "outage (red)"),
         ("Verdict history", "docs", "regional (orange)"),
         ("Monitor alerts", "ParallaxOutage/monitor", "tickets"),
         ("Agents with a fault", "", "2 (orange)"),
     ];
     until_shown(grafana, "fleet", "", &fleet).await;
-    let tickets = [("Verdict", "", "failing (red)")];
+    let tickets = [
+        ("Verdict", "", "outage (red)"),
+        ("Reason", "", "tcp_reset (blue)"),
+    ];
     until_shown(grafana, "monitor", "var-monitor=tickets", &tickets).await;
     let docs = [
         ("Verdict", "", "regional (orange)"),

@@ -43,6 +43,8 @@ fn dashboard_queries(dashboard: &Value) -> Vec<DashboardQuery> {
         let mut expr = expr
             .replace("$__rate_interval", interval)
             .replace("$__interval_ms", "300000")
+            // A subquery's steps are multiples of its step, so a long step would miss new samples.
+            .replace(":$__interval]", ":2s]")
             .replace("$__interval", "5m")
             .replace("$__range", "10m");
         for variable in variables {
@@ -51,7 +53,9 @@ fn dashboard_queries(dashboard: &Value) -> Vec<DashboardQuery> {
             let value = if is_one { MONITOR } else { ".*" };
             expr = expr.replace(&format!("${name}"), value);
         }
-        assert!(!expr.contains('$'), "{uid}: unknown variable in {expr}");
+        // `$1` is a group of `label_replace`.
+        let has_variable = expr.replace("$1", "").contains('$');
+        assert!(!has_variable, "{uid}: unknown variable in {expr}");
         expr
     };
     let mut queries = Vec::new();
@@ -75,8 +79,12 @@ fn dashboard_queries(dashboard: &Value) -> Vec<DashboardQuery> {
         add("annotations", QueryKind::Expr { expr, unit });
     }
     for panel in dashboard["panels"].as_array().unwrap() {
-        // Use the panel's minimum interval, or four scrapes of 2 s.
-        let interval = panel["interval"].as_str().unwrap_or("8s");
+        // Use the value of `$__interval` if the panel has a minimum, or else four scrapes of 2 s.
+        let interval = if panel["interval"].is_string() {
+            "5m"
+        } else {
+            "8s"
+        };
         for target in panel["targets"].as_array().unwrap() {
             let expr = substitute(target["expr"].as_str().unwrap(), interval);
             let unit = unit(panel, target["legendFormat"].as_str().unwrap());

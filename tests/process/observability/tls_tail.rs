@@ -11,6 +11,8 @@ use tokio::net::{TcpListener, TcpStream};
 use super::queries::{self, MONITOR, QueryKind};
 use super::tls_site::TlsSite;
 
+const MEDIAN: &str = "TLS time by region";
+const P95: &str = "TLS time by region (p95)";
 const STALL: Duration = Duration::from_millis(400);
 
 /// Forwards connections to `server`, and delays the first bytes of 3 in every 20.
@@ -30,9 +32,9 @@ async fn stall_some(listener: TcpListener, server: SocketAddr) {
     }
 }
 
-/// Returns the seconds that a query of the panel shows for a region.
-async fn shown(prometheus: &Tsdb, legend: &str, region: &str) -> f64 {
-    let location = format!("monitor: TLS time by region ({legend})");
+/// Returns the seconds that a panel shows for a region.
+async fn shown(prometheus: &Tsdb, title: &str, region: &str) -> f64 {
+    let location = format!("monitor: {title} ({{{{region}}}})");
     let query = queries::all()
         .into_iter()
         .find(|query| query.location == location);
@@ -73,7 +75,7 @@ async fn the_tls_panel_shows_a_stall_of_one_region() {
         .until(&format!("monitors/{MONITOR}/status"), 280, has_samples)
         .await;
 
-    let tail = shown(&prometheus, "{{region}} p95", "eu").await;
+    let tail = shown(&prometheus, P95, "eu").await;
     let api = status["regions"][0]["phases"]["tls"]["p95_ms"]
         .as_f64()
         .unwrap()
@@ -85,11 +87,11 @@ async fn the_tls_panel_shows_a_stall_of_one_region() {
             "{tail} s for {expected} s"
         );
     }
-    for (legend, region) in [("{{region}}", "eu"), ("{{region}} p95", "us")] {
-        let seconds = shown(&prometheus, legend, region).await;
+    for (title, region) in [(MEDIAN, "eu"), (P95, "us")] {
+        let seconds = shown(&prometheus, title, region).await;
         assert!(
             seconds < STALL.as_secs_f64() / 2.0,
-            "{legend} of {region}: {seconds} s"
+            "{title} of {region}: {seconds} s"
         );
     }
 }

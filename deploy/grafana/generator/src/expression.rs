@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 
-use crate::source::{Kind, Query};
+use crate::source::{Kind, Panel, Query};
 use crate::states::{FAULTS, STATES};
 
 /// The rate window for latencies. Agents upload them every five minutes, so a shorter window would
@@ -10,8 +10,36 @@ use crate::states::{FAULTS, STATES};
 pub(crate) const WINDOW: &str = "15m";
 
 /// Returns the PromQL expression of a query.
-pub(crate) fn of(query: &Query, kind: Kind) -> Result<String> {
-    let plain = match query {
+pub(crate) fn of(query: &Query, panel: &Panel) -> Result<String> {
+    Ok(with_job(&with_modifiers(query, panel)?))
+}
+
+fn with_modifiers(query: &Query, panel: &Panel) -> Result<String> {
+    let mut expr = plain(query, panel.kind)?;
+    if let Some(count) = query.top {
+        expr = top(&expr, count, query);
+    }
+    if let Some(but) = &query.but {
+        expr = format!("{expr} {but}");
+    }
+    if let Some((name, value)) = &query.label {
+        expr = with_label(&expr, name, value);
+    }
+    if let Some(segment) = &query.old_without {
+        expr = with_old_bars(&expr, segment, panel)?;
+    }
+
+    if let Some(also) = &query.also {
+        expr = format!("{expr} or ({})", with_modifiers(also, panel)?);
+    }
+    if let Some(otherwise) = &query.otherwise {
+        expr = format!("{expr} or on () ({})", with_modifiers(otherwise, panel)?);
+    }
+    Ok(expr)
+}
+
+fn plain(query: &Query, kind: Kind) -> Result<String> {
+    Ok(match query {
         Query {
             expr: Some(expr), ..
         } => expr.clone(),
@@ -34,16 +62,33 @@ pub(crate) fn of(query: &Query, kind: Kind) -> Result<String> {
         _ => bail!(
             "a query needs one of `expr`, `state`, `events`, `quantile` with `of`, or `mean`: {query:?}"
         ),
-    };
-    let top = match query.top {
-        Some(count) => format!("topk({count}, {plain})"),
-        None => plain,
-    };
-    let all = match &query.but {
-        Some(but) => format!("{top} {but}"),
-        None => top,
-    };
-    Ok(with_job(&all))
+    })
+}
+
+/// Selects the series once for the whole time range. A plain `topk` selects them at each point, so
+/// a graph would have more than `count` lines.
+fn top(expr: &str, count: u8, query: &Query) -> String {
+    let labels = query.by.join(", ");
+    let peaks = format!("max_over_time(({expr})[$__range:$__interval] @ end())");
+    format!("({expr}) and on ({labels}) topk({count}, {peaks})")
+}
+
+fn with_label(expr: &str, name: &str, value: &str) -> String {
+    format!("label_replace({expr}, \"{name}\", \"{value}\", \"\", \"\")")
+}
+
+/// Replaces each bar that has lost `segment` with its last values, and marks its name as old.
+fn with_old_bars(expr: &str, segment: &str, panel: &Panel) -> Result<String> {
+    let (rows, columns) = panel.axes()?;
+    // The comparison drops NaN, which is the mean of a native histogram without new samples.
+    let current = format!("(({expr}) >= 0)");
+    let last = format!("last_over_time({current}[$__range:$__interval])");
+    let segment = with_label("vector(1)", columns, segment);
+    let lost = format!("({last} and on ({columns}) {segment} unless {current})");
+
+    let old = format!("{last} and on ({rows}) {lost}");
+    let old = format!("label_replace({old}, \"{rows}\", \"$1 (old)\", \"{rows}\", \"(.+)\")");
+    Ok(format!("{old} or {current} unless on ({rows}) {lost}"))
 }
 
 /// Returns a `sum` operator that groups by the query's labels and `more`.

@@ -6,12 +6,19 @@ use crate::links::data_link;
 use crate::source::{Colour, Kind, Panel, Query, Unit, Word};
 use crate::states::{FAULTS, STATES, StateStyle};
 
+/// The minimum width of a column in pixels. Grafana's default of 150 pushes columns out of sight.
+const COLUMN_WIDTH: u16 = 90;
+
 pub(crate) fn field_config(panel: &Panel) -> Value {
     json!({ "defaults": defaults(panel), "overrides": overrides(panel) })
 }
 
 fn defaults(panel: &Panel) -> Value {
     let colour = match panel.kind {
+        // The palette starts with green, which would make failures look healthy.
+        Kind::Columns if !panel.colours.is_empty() => {
+            json!({ "mode": "shades", "fixedColor": panel.colours[0].1 })
+        }
         Kind::Lines | Kind::Columns | Kind::Bars => json!({ "mode": "palette-classic" }),
         // With `thresholds`, a timeline draws the thresholds and ignores the value mappings.
         Kind::Timeline => json!({ "mode": "fixed", "fixedColor": Colour::Grey }),
@@ -88,9 +95,11 @@ fn mappings(words: &[Word]) -> Value {
 fn custom(panel: &Panel) -> Value {
     match panel.kind {
         Kind::Matrix => {
-            json!({ "align": "center", "cellOptions": { "type": "color-background", "mode": "basic" } })
+            json!({ "align": "center", "minWidth": COLUMN_WIDTH, "cellOptions": { "type": "color-background", "mode": "basic" } })
         }
-        Kind::Table => json!({ "align": "auto", "cellOptions": { "type": "auto" } }),
+        Kind::Table => {
+            json!({ "align": "auto", "minWidth": COLUMN_WIDTH, "cellOptions": { "type": "auto" } })
+        }
         Kind::Stat => json!({}),
         Kind::Timeline => json!({ "fillOpacity": 80, "lineWidth": 0 }),
         // Without points, a sample between two gaps is invisible.
@@ -116,7 +125,22 @@ fn overrides(panel: &Panel) -> Vec<Value> {
         }
         all.push(field_override("byType", "string", &properties));
     }
-    for query in &panel.queries {
+    for (column, width) in &panel.widths {
+        let properties = [("custom.width", json!(width))];
+        all.push(field_override("byName", column, &properties));
+    }
+    for (ref_id, query) in ('A'..).zip(&panel.queries) {
+        if query.dashed {
+            let properties = [(
+                "custom.lineStyle",
+                json!({ "fill": "dash", "dash": [6, 6] }),
+            )];
+            all.push(field_override(
+                "byFrameRefID",
+                &ref_id.to_string(),
+                &properties,
+            ));
+        }
         let properties = query_properties(query, panel);
         if let (Some(name), false) = (&query.legend, properties.is_empty()) {
             all.push(field_override("byName", name, &properties));

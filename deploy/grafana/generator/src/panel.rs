@@ -1,6 +1,6 @@
 //! Builds the Grafana JSON of a panel.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use crate::expression;
@@ -52,7 +52,7 @@ fn target(ref_id: char, query: &Query, panel: &Panel) -> Result<Value> {
         "refId": ref_id,
         "datasource": datasource(),
         "editorMode": "code",
-        "expr": expression::of(query, panel.kind)?,
+        "expr": expression::of(query, panel)?,
         "instant": !is_range,
         "range": is_range,
         "format": if panel.kind.is_tabular() { "table" } else { "time_series" },
@@ -62,8 +62,7 @@ fn target(ref_id: char, query: &Query, panel: &Panel) -> Result<Value> {
 
 /// Returns the name that `groupingToMatrix` gives to the column of row labels.
 fn corner(panel: &Panel) -> Result<String> {
-    let rows = panel.rows.as_deref().context("`rows` is missing")?;
-    let columns = panel.columns.as_deref().context("`columns` is missing")?;
+    let (rows, columns) = panel.axes()?;
     Ok(format!("{rows}\\{columns}"))
 }
 
@@ -91,36 +90,81 @@ fn options(panel: &Panel) -> Result<Value> {
     })
 }
 
-fn transformations(panel: &Panel) -> Result<Value> {
-    Ok(match panel.kind {
-        Kind::Matrix | Kind::Bars => {
-            let matrix = json!({
-                "rowField": panel.rows, "columnField": panel.columns, "valueField": "Value", "emptyValue": "null",
-            });
-            let sort = json!({ "fields": {}, "sort": [{ "field": corner(panel)? }] });
-            json!([{ "id": "groupingToMatrix", "options": matrix }, { "id": "sortBy", "options": sort }])
+fn transformations(panel: &Panel) -> Result<Vec<Value>> {
+    match panel.kind {
+        Kind::Matrix | Kind::Bars => matrix_transformations(panel),
+        Kind::Table => Ok(table_transformations(panel)),
+        Kind::Stat | Kind::Timeline | Kind::Lines | Kind::Columns => Ok(Vec::new()),
+    }
+}
+
+/// Grafana sorts by one field at a time. Its sort is stable, so the last of several has priority.
+fn sort_by(field: &str, is_descending: bool) -> Value {
+    let sort = json!([{ "field": field, "desc": is_descending }]);
+    json!({ "id": "sortBy", "options": { "fields": {}, "sort": sort } })
+}
+
+fn organize(excluded: &Value, renamed: &Value, positions: &Value) -> Value {
+    let options =
+        json!({ "excludeByName": excluded, "renameByName": renamed, "indexByName": positions });
+    json!({ "id": "organize", "options": options })
+}
+
+fn matrix_transformations(panel: &Panel) -> Result<Vec<Value>> {
+    let (rows, columns) = panel.axes()?;
+    let corner = corner(panel)?;
+    let matrix = json!({
+        "rowField": rows, "columnField": columns, "valueField": "Value", "emptyValue": "null",
+    });
+    let mut steps = vec![
+        // The matrix has its columns in the order in which they first appear.
+        sort_by(columns, false),
+        json!({ "id": "groupingToMatrix", "options": matrix }),
+        sort_by(&corner, false),
+    ];
+
+    if !panel.order.is_empty() {
+        let mut positions = json!({ &corner: 0 });
+        for (position, segment) in (1..).zip(&panel.order) {
+            positions[segment] = json!(position);
         }
-        Kind::Table => {
-            let is_one = panel.queries.len() == 1;
-            let value = |ref_id: char| {
-                if is_one {
-                    "Value".to_owned()
-                } else {
-                    format!("Value #{ref_id}")
-                }
-            };
-            let (mut excluded, mut renamed) = (json!({ "Time": true }), json!({}));
-            for (ref_id, query) in ('A'..).zip(&panel.queries) {
-                if query.hidden {
-                    excluded[value(ref_id)] = json!(true);
-                } else {
-                    renamed[value(ref_id)] = json!(query.legend);
-                }
-            }
-            let organize =
-                json!({ "excludeByName": excluded, "renameByName": renamed, "indexByName": {} });
-            json!([{ "id": "merge", "options": {} }, { "id": "organize", "options": organize }])
+        steps.push(organize(&json!({}), &json!({}), &positions));
+    }
+    if let Some(summary) = &panel.summary {
+        let worst = "Worst state";
+        let maximum =
+            json!({ "mode": "reduceRow", "reduce": { "reducer": "max" }, "alias": worst });
+        let positions = json!({ corner: 0, summary: 1 });
+        steps.extend([
+            sort_by(summary, true),
+            json!({ "id": "calculateField", "options": maximum }),
+            sort_by(worst, true),
+            organize(&json!({ worst: true }), &json!({}), &positions),
+        ]);
+    }
+    Ok(steps)
+}
+
+fn table_transformations(panel: &Panel) -> Vec<Value> {
+    let mut steps = vec![json!({ "id": "merge", "options": {} })];
+    let mut excluded = json!({ "Time": true });
+    let mut renamed = json!({});
+    for (ref_id, query) in ('A'..).zip(&panel.queries) {
+        let value = if panel.queries.len() == 1 {
+            "Value".to_owned()
+        } else {
+            format!("Value #{ref_id}")
+        };
+        if query.sorts {
+            steps.push(sort_by(&value, false));
         }
-        Kind::Stat | Kind::Timeline | Kind::Lines | Kind::Columns => json!([]),
-    })
+        if query.hidden {
+            excluded[value] = json!(true);
+        } else {
+            renamed[value] = json!(query.legend);
+        }
+    }
+
+    steps.push(organize(&excluded, &renamed, &json!({})));
+    steps
 }

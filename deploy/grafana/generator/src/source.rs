@@ -1,5 +1,8 @@
 //! The format of the dashboard sources in `deploy/grafana/source`.
 
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Deserialize)]
@@ -39,7 +42,7 @@ pub(crate) struct Panel {
     pub(crate) at: [u16; 4],
     pub(crate) unit: Unit,
     /// Thresholds, each with the colour that applies from that value on. A table sets them
-    /// in its queries.
+    /// in its queries. Columns are drawn in shades of the first colour.
     #[serde(default)]
     pub(crate) colours: Vec<(f64, Colour)>,
     #[serde(default)]
@@ -47,6 +50,14 @@ pub(crate) struct Panel {
     /// The labels that form the rows and columns of a matrix, or the bars and their segments.
     pub(crate) rows: Option<String>,
     pub(crate) columns: Option<String>,
+    /// The first column of a matrix of states, whose rows are then sorted by their worst state.
+    pub(crate) summary: Option<String>,
+    /// The order of the segments of a bar. Other segments follow, sorted by name.
+    #[serde(default)]
+    pub(crate) order: Vec<String>,
+    /// The widths of columns in pixels, by name. The other columns share the remaining space.
+    #[serde(default)]
+    pub(crate) widths: BTreeMap<String, u16>,
     /// The dashboard that a row or line links to.
     pub(crate) opens: Option<String>,
     /// The minimum interval between two points.
@@ -56,6 +67,15 @@ pub(crate) struct Panel {
     #[serde(default)]
     pub(crate) named: bool,
     pub(crate) queries: Vec<Query>,
+}
+
+impl Panel {
+    /// Returns `rows` and `columns`, which a matrix and bars require.
+    pub(crate) fn axes(&self) -> Result<(&str, &str)> {
+        let rows = self.rows.as_deref().context("`rows` is missing")?;
+        let columns = self.columns.as_deref().context("`columns` is missing")?;
+        Ok((rows, columns))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -130,10 +150,19 @@ pub(crate) struct Query {
     pub(crate) selector: String,
     #[serde(default)]
     pub(crate) by: Vec<String>,
-    /// Shows only this many of the largest series.
+    /// Shows only this many series, which are those with the highest peak in the time range.
     pub(crate) top: Option<u8>,
     /// PromQL that is appended to the expression.
     pub(crate) but: Option<String>,
+    /// A label and its value, which are added to every series.
+    pub(crate) label: Option<(String, String)>,
+    /// A segment that every complete bar has. A bar that has lost it shows its last values in the
+    /// time range, and "(old)" is appended to its name.
+    pub(crate) old_without: Option<String>,
+    /// A query whose series are added to those of this one.
+    pub(crate) also: Option<Box<Self>>,
+    /// A query that applies while this one has no series.
+    pub(crate) otherwise: Option<Box<Self>>,
     pub(crate) legend: Option<String>,
     /// The unit of a table column, if it differs from the panel's.
     pub(crate) unit: Option<Unit>,
@@ -146,4 +175,10 @@ pub(crate) struct Query {
     /// In a table, shows the query's labels but not its value.
     #[serde(default)]
     pub(crate) hidden: bool,
+    /// Sorts a table by this query's value, with the lowest first.
+    #[serde(default)]
+    pub(crate) sorts: bool,
+    /// Draws the query's lines with dashes.
+    #[serde(default)]
+    pub(crate) dashed: bool,
 }

@@ -33,7 +33,7 @@ const fn style(
 }
 
 /// Verdicts and region states.
-pub(crate) const STATES: [StateStyle; 10] = [
+pub(crate) const STATES: [StateStyle; 11] = [
     style(0, &[], "unknown", Colour::Grey),
     style(1, &["up", "ok"], "up", Colour::Green),
     style(2, &["maintenance"], "maintenance", Colour::Blue),
@@ -48,7 +48,8 @@ pub(crate) const STATES: [StateStyle; 10] = [
     ),
     style(7, &["regional"], "regional", Colour::Orange),
     style(8, &["partial"], "partial", Colour::Orange),
-    style(9, &["outage", "failing"], "failing", Colour::Red),
+    style(9, &["failing"], "failing", Colour::Red),
+    style(10, &["outage"], "outage", Colour::Red),
 ];
 
 /// The reasons why an agent is not eligible to vote.
