@@ -85,7 +85,7 @@ Build and test
   make test-deploy   Run the integrations in deploy/ with the real tools (root).
   make generate      Regenerate the reference pages, the OpenAPI document and the dashboards.
   make captures      Regenerate the probe screenshots in docs/captures.
-  make screenshots   Capture and audit every web page, and regenerate docs/images.
+  make screenshots   Capture and audit every web page and dashboard, and regenerate docs/images.
   make real          Install the real MCP servers and clients that the tests use.
 
 Package
@@ -374,12 +374,17 @@ captures: build
 	$(cargo) test --locked $(ALL) --profile $(PROFILE) --bin parallax captures
 
 # Every page at two widths and in both themes goes to SCREENSHOTS_DIR, and a few to docs/images.
+# So do the Grafana dashboards.
 SCREENSHOTS_DIR ?= $(CACHE)/screenshots
 screenshots: build
-	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime $(BROWSER_PACKAGE)
+	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime prometheus:prometheus $(BROWSER_PACKAGE)
 	@tests/fixtures/install.sh
+	@tests/fixtures/install.sh long
 	$(BUILD_SCENARIO) screenshots
 	@$(BIN)/screenshots $(SCREENSHOTS_DIR) docs/images
+	PARALLAX_REQUIRE_REAL=1 PARALLAX_SCREENSHOTS=$(abspath $(SCREENSHOTS_DIR)) \
+	  $(cargo) test --locked $(ALL) --profile $(PROFILE) --test process observability::drawing::
+	cp $(SCREENSHOTS_DIR)/dashboard-fleet.png docs/images
 
 # --- Packaging
 

@@ -9,6 +9,7 @@
 
 mod cloud;
 mod dashboards;
+mod drawing;
 mod failures;
 mod grafana;
 mod history;

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde::Deserialize;
@@ -12,6 +13,12 @@ use serde::Deserialize;
 use super::file;
 
 pub(crate) const DASHBOARDS: [&str; 5] = ["fleet", "monitor", "regions", "agents", "coordinator"];
+
+/// Returns the directory of the dashboards under test.
+pub(crate) fn directory() -> PathBuf {
+    let chosen = std::env::var_os("PARALLAX_DASHBOARDS");
+    chosen.map_or_else(|| file("deploy/grafana/dashboards"), PathBuf::from)
+}
 
 pub(crate) struct Grafana {
     process: Child,
@@ -42,10 +49,9 @@ impl Grafana {
     /// Returns `None` if the libraries are not installed.
     pub(crate) fn start(prometheus: SocketAddr) -> Option<Self> {
         let real = support::real::installed_for_long_tests()?;
-        let dashboards = std::env::var_os("PARALLAX_DASHBOARDS");
         let mut process = Command::new(real.join("node/node_modules/.bin/node"))
             .arg(file("tests/fixtures/grafana/view.mjs"))
-            .arg(dashboards.unwrap_or_else(|| file("deploy/grafana/dashboards").into()))
+            .arg(directory())
             .env("GRAFANA_PACKAGES", real.join("grafana-libraries"))
             .env("PROMETHEUS_URL", format!("http://{prometheus}"))
             .stdin(Stdio::piped())
