@@ -43,6 +43,8 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Redirect;
 use axum::routing::{any, get, post};
 use http::StatusCode;
+use pages::internal::ManualIndex;
+use tokio::sync::OnceCell;
 
 use crate::access::sso::settings::CALLBACK_PATH;
 use crate::api::sessions::{in_process_router, limit_anonymous};
@@ -59,6 +61,8 @@ struct Web {
     charts: charts::ChartCache,
     probes: probes::ProbeCache,
     logins: setup::oauth::PendingLogins,
+    /// The first search builds it.
+    manual: OnceCell<ManualIndex>,
 }
 
 /// Returns the routes of the web UI, which the API's listener serves without requiring an API key.
@@ -72,6 +76,7 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         charts: charts::ChartCache::default(),
         probes: probes::ProbeCache::default(),
         logins: setup::oauth::PendingLogins::default(),
+        manual: OnceCell::new(),
     });
     let open = Router::new()
         .route("/ui/login", get(login::show).post(login::submit))

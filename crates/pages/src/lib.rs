@@ -47,7 +47,7 @@ pub mod internal {
     pub use crate::incidents::{IncidentFilters, IncidentView, IncidentsView, Surroundings};
     pub use crate::login::{InvitationPage, LoginView};
     pub use crate::maintenance::MaintenancePage;
-    pub use crate::manual::{Article, ManualPage};
+    pub use crate::manual::{Article, Hit, ManualIndex, ManualPage, ManualSearchPage};
     pub use crate::mesh::MeshView;
     pub use crate::monitor::{
         MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe, Tab,

@@ -1,11 +1,18 @@
 //! A page of the manual, rendered from its Markdown.
 
+mod search;
+mod sections;
+mod words;
+
 use askama::Template;
 use pulldown_cmark::{Alignment, Event, Options, Parser, Tag, TagEnd};
 
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::state::Tone;
 use crate::{Frame, Notice};
+pub use search::{Hit, ManualIndex};
+
+const PREFIX: &str = "/ui/manual/";
 
 /// `GET /ui/manual/{path}`.
 #[derive(Debug, Clone, Copy, Template)]
@@ -15,6 +22,18 @@ pub struct ManualPage<'a> {
     pub frame: Frame<'a>,
     /// The content.
     pub article: &'a Article,
+}
+
+/// `GET /ui/manual?q=WORDS`.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "manual_search.html")]
+pub struct ManualSearchPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// What was typed.
+    pub query: &'a str,
+    /// The sections that match, best first.
+    pub hits: &'a [Hit<'a>],
 }
 
 /// The content of a page of the manual.
@@ -103,7 +122,7 @@ fn resolve(path: &str, link: &str) -> Option<String> {
             segments.push(segment);
         }
     }
-    Some(format!("/ui/manual/{}", segments.join("/")))
+    Some(format!("{PREFIX}{}", segments.join("/")))
 }
 
 #[cfg(test)]
