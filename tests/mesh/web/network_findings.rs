@@ -26,6 +26,7 @@ async fn upload(member: &Member, generation: u64, address: &str, fault: (u32, u3
             ..Default::default()
         };
         outcome.answerer.get_or_insert_default().address = address.into();
+        outcome.detail.get_or_insert_default().text = "A harmless note".into();
         // These matter only to a monitor that requires Claude.
         outcome.dns_facts = Some(v1::DnsFacts {
             has_public_ipv4: true,
@@ -180,6 +181,15 @@ async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     let page = browser.page("/ui/monitors/docs").await;
     assert!(!page.contains("Show the paths"), "no agent has a trace");
+    let headline = page
+        .split("<h2>")
+        .nth(1)
+        .unwrap()
+        .split('<')
+        .next()
+        .unwrap();
+    assert!(headline.contains(" from region "), "{headline}");
+    assert!(!headline.contains("Degraded") && !page.contains("<b>A harmless note"));
     for text in [
         page.to_lowercase(),
         print_status(&coordinator, &["docs"]).await,

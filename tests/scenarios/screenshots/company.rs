@@ -25,6 +25,9 @@ pub(crate) const SERVERS: [(&str, &str, u64); 12] = [
     ("wiki", "workspace", 15),
 ];
 
+/// The server that becomes slow. It is probed often, so that its usual latency is known by then.
+pub(crate) const SLOW_SERVER: &str = "crm";
+
 /// The monitors that have an SLO of the same name, with its objective.
 pub(crate) const SLOS: [(&str, f64); 3] = [("checkout", 99.9), ("docs", 99.9), ("search", 99.5)];
 
@@ -132,6 +135,9 @@ pub(crate) async fn configure(site: &Site, network: &Network) {
             "labels": { "team": team }, "owner": format!("team-{team}"),
             "runbook": format!("https://wiki.example.com/runbooks/{name}"),
         });
+        if name == SLOW_SERVER {
+            spec["interval"] = json!("10s");
+        }
         if name == "docs" {
             spec["calls"] = json!([{
                 "name": "echo", "arguments": { "status": "ok" },

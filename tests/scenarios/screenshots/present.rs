@@ -6,7 +6,7 @@ use support::process::Daemon;
 use support::processes::wall_ms;
 use testbed::proxy::Fault;
 
-use crate::company::{self, AGENTS, DEPLOYS, SERVERS, SLOS};
+use crate::company::{self, AGENTS, DEPLOYS, SERVERS, SLOS, SLOW_SERVER};
 use crate::network::Network;
 use crate::site::Site;
 
@@ -31,7 +31,6 @@ impl Present {
         println!("causing faults");
         let drifted = company::tools("tickets", true);
         network.servers["tickets"].script(|script| script.tools = Some(drifted));
-        network.servers["crm"].script(|script| script.delay_ms = 900);
         for agent in AGENTS.iter().filter(|agent| agent.region == "ap") {
             network.paths[&(agent.name, "search")].set(Fault::Refuse);
         }
@@ -60,6 +59,7 @@ impl Present {
         .await;
         site.until(&format!("gates/{running_gate}"), has_probes(64))
             .await;
+        slow_down(site, network).await;
         for (text, public) in [
             (
                 "The new pods cannot reach the payment gateway. Rolling back to 1.4.2.",
@@ -114,6 +114,17 @@ async fn until_healthy(site: &Site) {
         })
         .await;
     }
+}
+
+/// Slows a server down, and waits for the verdict. Its agents must have learned its usual latency.
+async fn slow_down(site: &Site, network: &Network) {
+    network.servers[SLOW_SERVER].script(|script| script.delay_ms = 900);
+
+    let path = format!("monitors/{SLOW_SERVER}/status");
+    site.until(&path, |status| {
+        status["reason"] == "latency" && status["slow_regions"]["ap"].is_object()
+    })
+    .await;
 }
 
 /// Deploys a version and gates it. Returns the IDs of the deploy and the gate.

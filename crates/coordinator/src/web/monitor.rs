@@ -43,6 +43,8 @@ const PARAMETERS: [&str; 10] = [
 /// The charts of a new monitor have at least this many steps.
 const MIN_STEPS: u64 = 5;
 const MONTH_MS: u64 = Range::Month.seconds() * 1000;
+/// With less, a figure would not be that of a month.
+const MIN_OBSERVED_PERCENT: f64 = 90.0;
 
 pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
     page(visit, &name).await
@@ -128,10 +130,16 @@ async fn uptime(visit: &Visit, monitor: &model::MonitorId, period: Period) -> Op
 
     let pages = &visit.state().features.status_pages;
     let [own, month] = pages.availability(monitor, periods).await.ok()?;
+    let has_month = month.observed_percent >= MIN_OBSERVED_PERCENT;
+
     Some(Uptime {
         percent: own.uptime_percent,
         observed_percent: own.observed_percent,
-        month_percent: month.uptime_percent,
+        month_percent: if has_month {
+            month.uptime_percent
+        } else {
+            None
+        },
     })
 }
 

@@ -36,9 +36,11 @@ impl Timing {
     pub(super) fn segments(&self, scale_ms: &f64) -> Vec<Segment> {
         let phases = REGION_PHASES.into_iter().zip(TITLES).zip(self.phases_ms);
         let mut parts = Vec::from_iter(phases.filter_map(|(phase, ms)| Some((phase, ms?))));
-        // Older agents do not time the phases.
-        if parts.is_empty() {
-            parts.push((("whole", "Probe"), self.total_ms));
+
+        // Older agents do not time the phases, and a lost packet hides the network's share.
+        let rest_ms = self.total_ms - self.phases_ms.iter().flatten().sum::<f64>();
+        if rest_ms > 0.0 {
+            parts.push((("whole", "Other"), rest_ms));
         }
         Segment::place(&parts, &mut 0.0, *scale_ms)
     }

@@ -16,7 +16,7 @@ pub struct Uptime {
     pub percent: Option<f64>,
     /// The share of that period in which the state is known.
     pub observed_percent: f64,
-    /// In the last 30 days.
+    /// In the last 30 days, if nearly all of them were observed.
     pub month_percent: Option<f64>,
 }
 

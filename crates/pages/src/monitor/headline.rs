@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::incidents::{Incident, IncidentMember};
 use api_types::recipients::Recipients;
 use api_types::{FieldError, Lenient};
-use model::verdict::{Flag, Verdict};
+use model::verdict::Flag;
 use model::{Outcome, Step};
 
 use super::{MonitorView, Tab};
@@ -39,8 +39,20 @@ impl MonitorView<'_> {
         }
 
         let is_faulty = self.detail.tone() <= Tone::Degraded && !self.detail.is_recovering;
-        let lead = (is_faulty && has_cause).then(|| faults.remove(0));
+        let lead = match (is_faulty, has_cause) {
+            (true, true) => Some(faults.remove(0)),
+            (true, false) => self.network_fault(),
+            (false, _) => None,
+        };
         (lead, faults)
+    }
+
+    /// Returns the title of the network finding that the verdict is about.
+    fn network_fault(&self) -> Option<ShownError> {
+        let place = self.detail.place.as_ref()?;
+        let mut findings = self.detail.network_findings.iter();
+        let finding = findings.find(|finding| !finding.ignored && finding.place == *place)?;
+        Some(ShownError::new(&finding.title(), ""))
     }
 
     /// Returns the figures of the slowest region.
@@ -77,14 +89,13 @@ impl MonitorView<'_> {
     fn errors(&self) -> Vec<ShownError> {
         let mut errors = BTreeMap::<(Tone, ShownError), BTreeSet<&str>>::new();
         let mut opening_errors = BTreeMap::new();
-        let is_up = self.status.verdict.known() == Some(&Verdict::Up);
         for region in &self.status.regions {
             for probe in &region.agents {
                 let Some(detail) = &probe.detail else {
                     continue;
                 };
-                // The explanation of the verdict `up` has the notes of successful probes.
-                if is_up && probe.outcome.known() == Some(&Outcome::Ok) {
+                // A successful probe's note is no fault. The explanation of the verdict `up` has it.
+                if probe.outcome.known() == Some(&Outcome::Ok) {
                     continue;
                 }
 
