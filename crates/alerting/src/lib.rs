@@ -36,7 +36,8 @@ pub mod internal {
     pub use crate::pager::Pager;
     pub use crate::past::{PastFacts, PastProbe, RoutedIncident};
     pub use crate::periods::{
-        MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, lead_in, period,
+        MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, has_led_to_regional_fault, lead_in,
+        period,
     };
     pub use crate::storage::UnreadableRow;
     pub use crate::store_alarm::{StoreAlarm, StoreHealth};

@@ -1,6 +1,6 @@
 //! Decides what a monitor's verdict means for a probe in an SLO.
 
-use assessment::internal::{Assessment, Cause, Grade, Impact};
+use assessment::internal::{Assessment, Cause, Grade, Impact, first_failure};
 use model::verdict::Verdict;
 use model::{Failure, Outcome, Phase, Reason, Step};
 use slo::{Period, Probe, Witness};
@@ -9,6 +9,9 @@ use verdict::{Ms, Transition};
 
 /// Failures belong to an outage for at most this long before it was declared.
 pub const MAX_LEAD_IN: Ms = 600_000;
+
+/// The evaluator and the stored evidence can date the same probe differently by up to this much.
+const DATING_ERROR: Ms = 1000;
 
 /// The agent and the times of a probe.
 #[derive(Debug, Clone, Copy)]
@@ -48,17 +51,55 @@ pub fn period(transitions: &[Transition], since: Ms, origin: Origin<'_>) -> Peri
     let (later, earlier) =
         transitions.split_at(transitions.partition_point(|it| it.at > origin.at));
     let period = earlier.first().map(|current| during(current, origin));
-    let mut soon = later
-        .iter()
-        .rev()
-        .take_while(|it| it.at - origin.at <= MAX_LEAD_IN);
-    let leads_to_outage = soon.any(|next| {
-        next.verdict == Verdict::Outage && next.at - origin.at <= lead_in(&next.evidence)
-    });
     match period {
-        None | Some(Period::Normal) if leads_to_outage => Period::PagedOutage,
+        None | Some(Period::Normal) if leads_to_outage(later, origin.at) => Period::PagedOutage,
         None => Period::Normal,
         Some(period) => period,
+    }
+}
+
+/// Returns whether a failure is one of those that led to a regional fault of its own agent, and not
+/// to an outage. The transitions are newest first.
+#[must_use]
+pub fn has_led_to_regional_fault(transitions: &[Transition], origin: Origin<'_>) -> bool {
+    let (later, earlier) =
+        transitions.split_at(transitions.partition_point(|it| it.at > origin.at));
+    let period = earlier.first().map(|current| during(current, origin));
+    if period.is_some_and(|period| period != Period::Normal) || leads_to_outage(later, origin.at) {
+        return false;
+    }
+
+    let mut episode = soon(later, origin.at).take_while(|next| !ends_episode(next));
+    let fault = episode.find(|next| during(next, origin) == Period::Regional);
+    fault.is_some_and(|fault| origin.at.saturating_add(DATING_ERROR) >= start_of_scope(fault))
+}
+
+/// Returns those of the `later` transitions that a failure `at` can have led to, oldest first.
+fn soon(later: &[Transition], at: Ms) -> impl Iterator<Item = &Transition> {
+    let oldest_first = later.iter().rev();
+    oldest_first.take_while(move |next| next.at.saturating_sub(at) <= MAX_LEAD_IN)
+}
+
+fn leads_to_outage(later: &[Transition], at: Ms) -> bool {
+    soon(later, at)
+        .any(|next| has_led_to_outage(at, next.verdict, next.at, lead_in(&next.evidence)))
+}
+
+/// Returns whether no failure before a transition can belong to a regional fault after it.
+fn ends_episode(transition: &Transition) -> bool {
+    let was_failing = matches!(transition.previous, Verdict::Regional | Verdict::Partial);
+    let is_recovery = was_failing && transition.verdict == Verdict::Up;
+    is_recovery || matches!(transition.verdict, Verdict::Outage | Verdict::Maintenance)
+}
+
+/// Returns when the agents that a regional transition adds to the scope began to fail.
+fn start_of_scope(fault: &Transition) -> Ms {
+    let first = first_failure(fault);
+    if fault.previous == fault.verdict {
+        // The first failure may be that of an agent in the previous scope.
+        first.max(fault.at.saturating_sub(fault.evidence.ttl_ms))
+    } else {
+        first
     }
 }
 
@@ -156,6 +197,107 @@ mod tests {
                 received_at: at + 1,
             };
             assert_eq!(period(&transitions, 600, origin), expected, "{at}");
+        }
+    }
+
+    const SECOND: Ms = 1000;
+
+    /// Returns a verdict about `scope` at `at`, whose failures began at `first`. Both are in seconds.
+    fn fault(verdict: Verdict, scope: &str, first: Ms, at: Ms) -> Transition {
+        let mut fault = transition(at * SECOND, verdict, scope);
+        fault.evidence.ttl_ms = 30 * SECOND;
+        fault.evidence.span_ms = (at - first) * SECOND;
+        fault.evidence.failing = vec![verdict::transition::Said {
+            agent: "another".to_owned(),
+            region: String::new(),
+            provider: String::new(),
+            step: None,
+            reason: None,
+            began: at * SECOND,
+            in_a_row: 2,
+        }];
+        fault
+    }
+
+    /// Returns whether a failure in `region` at a second is excluded. `history` is oldest first.
+    fn is_excluded(history: &[Transition], region: &str, second: Ms) -> bool {
+        let mut transitions = vec![transition(0, Verdict::Up, "")];
+        for mut next in history.iter().cloned() {
+            next.previous = transitions[0].verdict;
+            transitions.insert(0, next);
+        }
+
+        let witness = &Witness {
+            region: region.to_owned(),
+            provider: "a".to_owned(),
+        };
+        let origin = Origin {
+            agent: region,
+            witness,
+            at: second * SECOND,
+            received_at: second * SECOND,
+        };
+        has_led_to_regional_fault(&transitions, origin)
+    }
+
+    #[test]
+    fn a_regional_fault_starts_at_its_first_failure_and_only_in_its_scope() {
+        let history = [fault(Verdict::Regional, "region:eu", 100, 120)];
+
+        let excluded = [90, 100, 110].map(|second| is_excluded(&history, "eu", second));
+        assert_eq!(excluded, [false, true, true]);
+        assert!(!is_excluded(&history, "us", 110));
+    }
+
+    #[test]
+    fn the_first_failures_count_if_they_also_lead_to_an_outage() {
+        let regional = fault(Verdict::Regional, "region:eu", 100, 120);
+        for (outage_start, expected) in [(100, false), (290, true)] {
+            let outage = fault(Verdict::Outage, "protocol", outage_start, 300);
+            let history = [regional.clone(), outage];
+            assert_eq!(is_excluded(&history, "eu", 100), expected);
+        }
+    }
+
+    #[test]
+    fn a_regional_fault_does_not_reach_into_an_earlier_episode() {
+        for earlier in [Verdict::Outage, Verdict::Partial] {
+            let history = [
+                fault(earlier, "protocol", 50, 60),
+                transition(80 * SECOND, Verdict::Up, ""),
+                fault(Verdict::Regional, "region:eu", 10, 120),
+            ];
+
+            let excluded = [10, 50, 70, 100].map(|second| is_excluded(&history, "eu", second));
+            assert_eq!(excluded, [false, false, false, true], "{earlier:?}");
+        }
+    }
+
+    #[test]
+    fn a_wider_scope_does_not_inherit_the_first_failure() {
+        let history = [
+            fault(Verdict::Regional, "region:eu", 100, 120),
+            fault(Verdict::Regional, "region:eu + region:us", 100, 400),
+        ];
+
+        let excluded = [200, 380].map(|second| is_excluded(&history, "us", second));
+        assert_eq!(excluded, [false, true]);
+    }
+
+    #[test]
+    fn absurd_evidence_excludes_at_most_the_longest_lead_in() {
+        let mut endless = fault(Verdict::Regional, "region:eu", 0, 1000);
+        endless.evidence.span_ms = Ms::MAX;
+        endless.evidence.ttl_ms = Ms::MAX;
+        let history = [endless];
+        let excluded = [399, 400].map(|second| is_excluded(&history, "eu", second));
+        assert_eq!(excluded, [false, true]);
+
+        let without_scope = fault(Verdict::Regional, "", 100, 120);
+        let without_failures = transition(120 * SECOND, Verdict::Regional, "region:eu");
+        let in_the_far_future = transition(Ms::MAX, Verdict::Regional, "region:eu");
+        for absurd in [without_scope, without_failures, in_the_far_future] {
+            assert!(!is_excluded(&[absurd], "eu", 110));
         }
     }
 }

@@ -7,6 +7,7 @@ mod alerts;
 mod counter;
 mod definition;
 mod periods;
+mod recent_failures;
 mod scan;
 mod storage;
 mod tally;
@@ -26,6 +27,7 @@ use verdict::Ms;
 
 pub(crate) use counter::Counter;
 use definition::{Definition, MonitorIndex};
+use recent_failures::RecentFailures;
 use storage::{Head, Watermark};
 use votes::VoteHistory;
 
@@ -71,6 +73,7 @@ struct State {
 struct Tracked {
     head: Head,
     series: Series,
+    failures: RecentFailures,
     /// The selected monitors that exist, in name order.
     monitors: Arc<[String]>,
     pager: Alerts,

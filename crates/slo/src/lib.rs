@@ -8,6 +8,7 @@
 
 mod alert;
 mod budget;
+mod counted_failure;
 mod counts;
 mod freshness;
 mod pager;
@@ -25,6 +26,7 @@ pub use series::{BucketKey, Level, Series};
 /// Items for other Parallax crates. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::counted_failure::CountedFailure;
     pub use crate::freshness::{Staleness, is_countable, staleness};
     pub use crate::pager::{Alerts, Burn, Evaluation};
     pub use crate::probe::{Grade, Timing, count, mark_paged};

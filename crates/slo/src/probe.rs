@@ -144,8 +144,13 @@ pub struct Timing {
 
 impl Timing {
     /// Returns the number of slots that began while the probe ran, including its own.
-    fn slots(self, probe: &Probe) -> u64 {
+    pub(crate) fn slots(self, probe: &Probe) -> u64 {
         1 + probe.duration_us / 1_000_000 / self.interval.max(1)
+    }
+
+    /// Returns whether the probe can contribute to an alert.
+    pub(crate) fn may_alert(self, probe: &Probe) -> bool {
+        probe.period != Period::PagedOutage && !self.is_late(probe)
     }
 
     /// Returns whether the result is too old to describe the present.
@@ -171,7 +176,7 @@ pub fn count(
         *cause += 1;
         return Grade::Excluded;
     }
-    let may_alert = probe.period != Period::PagedOutage && !timing.is_late(probe);
+    let may_alert = timing.may_alert(probe);
     let is_bad = criteria.add(probe, may_alert, counts);
     if is_bad && may_alert {
         counts.by_monitor.add(monitor, 1);

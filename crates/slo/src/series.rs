@@ -99,6 +99,10 @@ impl Series {
         self.buckets.get(&key)
     }
 
+    pub(crate) fn bucket_mut(&mut self, key: BucketKey) -> Option<&mut Counts> {
+        self.buckets.get_mut(&key)
+    }
+
     /// Restores a stored bucket.
     pub fn restore(&mut self, key: BucketKey, counts: Counts) {
         self.buckets.insert(key, counts);

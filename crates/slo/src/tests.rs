@@ -415,3 +415,51 @@ fn three_days_are_a_ninth_of_february() {
         report.coverage()
     );
 }
+
+/// Counts a failure that occupies three slots, next to 10 failures of other probes.
+fn series_with_long_failure() -> (Series, internal::CountedFailure) {
+    let mut failed = probe(Some(Reason::TcpRefused));
+    failed.duration_us = 25_000_000;
+    let timing = internal::Timing {
+        at: MARCH,
+        received_at: MARCH + 25,
+        interval: 10,
+    };
+
+    let mut added = counts(10);
+    internal::count(Criteria::default(), "docs", &failed, timing, &mut added);
+    let mut series = Series::default();
+    series.add(MARCH, &added);
+    (series, internal::CountedFailure::new(&failed, timing))
+}
+
+#[test]
+fn a_counted_failure_is_excluded_once_and_can_be_counted_again() {
+    let (mut series, mut failure) = series_with_long_failure();
+    let counted = series.clone();
+    assert_eq!(series.last(HOUR, MARCH).failed, 13);
+
+    assert_eq!(failure.set_excluded(true, "docs", &mut series).len(), 3);
+    assert!(failure.set_excluded(true, "docs", &mut series).is_empty());
+    for level in Level::ALL {
+        let bucket = series.bucket((level, MARCH)).unwrap();
+        assert_eq!((bucket.failed, bucket.excluded.regional), (10, 1));
+        assert_eq!(bucket.beside_outages(), (10, 10_000));
+        assert_eq!(bucket.by_monitor.iter().count(), 0);
+    }
+
+    failure.set_excluded(false, "docs", &mut series);
+    assert_eq!(series, counted);
+}
+
+#[test]
+fn excluding_a_failure_creates_no_bucket_and_no_negative_count() {
+    let (_, mut failure) = series_with_long_failure();
+    let mut series = Series::default();
+    series.restore((Level::Day, MARCH), Counts::default());
+
+    failure.set_excluded(true, "docs", &mut series);
+
+    assert!(series.keys().eq([(Level::Day, MARCH)]));
+    assert_eq!(series.bucket((Level::Day, MARCH)).unwrap().failed, 0);
+}

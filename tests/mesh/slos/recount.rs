@@ -50,11 +50,25 @@ pub(super) async fn recount(
             }
             let mut newest_first = transitions.iter().rev();
             let current = newest_first.find(|it| time(&it["at"]) <= time(&probe["at"]));
+            let current = regional_fault_after(&probe, transitions).or(current);
             let field = field(&probe, current.unwrap_or(&Value::Null), settings);
             *counts.entry(field).or_default() += 1;
         }
     }
     counts
+}
+
+/// Returns the `regional` transition that a failure has led to. Each monitor of the test has one
+/// episode, which includes all of its failures.
+fn regional_fault_after<'a>(probe: &Value, transitions: &'a [Value]) -> Option<&'a Value> {
+    let is_later = |transition: &&Value| time(&transition["at"]) > time(&probe["at"]);
+    let mut later = transitions.iter().filter(is_later);
+    let has_outage = later.clone().any(|next| next["verdict"] == "outage");
+    if probe["outcome"]["kind"] != "failed" || has_outage {
+        return None;
+    }
+
+    later.find(|next| next["verdict"] == "regional")
 }
 
 fn field(probe: &Value, transition: &Value, settings: &Settings) -> &'static str {

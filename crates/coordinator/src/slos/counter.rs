@@ -8,12 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alerting::internal::{MAX_LEAD_IN, has_led_to_outage};
+use model::verdict::Verdict;
 use slo::Period;
 use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Transaction};
 use tokio::time::Instant;
 use verdict::Ms;
 
 use super::definition::{self, Definition, MonitorIndex, Rules};
+use super::periods::Periods;
 use super::scan::{DatedProbe, EvidenceRange, scan};
 use super::storage::{self, Backfill, Head, Watermark};
 use super::tally::{Selection, Tally};
@@ -95,9 +97,11 @@ impl Counter {
         self.refresh_definitions().await?;
         if let Some(through) = self.settled() {
             self.count_new(through).await?;
+            self.revise_failures().await?;
         }
         self.commit().await?;
         while self.backfill().await? {
+            self.revise_failures().await?;
             self.commit().await?;
             if Instant::now() >= deadline {
                 break;
@@ -174,6 +178,10 @@ impl Counter {
                 self.writes.push(storage::head(name, None));
                 let delete = |key| storage::bucket(name, key, None);
                 self.writes.extend(slo.series.keys().map(delete));
+                for (monitor, _) in slo.failures.oldest() {
+                    let write = storage::failures(name, slo.head.incarnation, &monitor, Vec::new());
+                    self.writes.push(write);
+                }
             }
             exists
         });
@@ -273,6 +281,36 @@ impl Counter {
         Ok(())
     }
 
+    /// Excludes the counted failures that have since led to a regional verdict.
+    async fn revise_failures(&mut self) -> Result<(), StoreError> {
+        let monitors: Vec<(String, Ms)> = {
+            let state = self.slos.state.lock();
+            let slos = state.slos.values();
+            slos.flat_map(|slo| slo.failures.oldest()).collect()
+        };
+
+        let sources = &self.slos.sources;
+        let mut periods = Periods::default();
+        for (monitor, oldest) in monitors {
+            let row = sources.status.summaries().get(&monitor);
+            let has_changed = row.is_some_and(|row| {
+                row.summary.verdict != Verdict::Up || row.summary.since > oldest
+            });
+            if has_changed {
+                periods.read(&sources.store, &monitor, oldest).await?;
+            }
+        }
+
+        let mut state = self.slos.state.lock();
+        let stored_at = state.watermark.at;
+        for (name, slo) in &mut state.slos {
+            let changed = slo.failures.revise(&periods, stored_at, &mut slo.series);
+            let store = |key| storage::bucket(name, key, slo.series.bucket(key));
+            self.writes.extend(changed.into_iter().map(store));
+        }
+        Ok(())
+    }
+
     /// Returns disjoint ranges of the hours in which evidence can have arrived since `from`.
     async fn hours_between(
         &self,
@@ -337,6 +375,12 @@ impl Counter {
     /// Stores the pending changes with the watermark. It is safe to call again after an error,
     /// because the writes hold totals instead of increments.
     async fn commit(&mut self) -> Result<(), StoreError> {
+        for (name, slo) in &mut self.slos.state.lock().slos {
+            for (monitor, failures) in slo.failures.take_unstored() {
+                let write = storage::failures(name, slo.head.incarnation, &monitor, failures);
+                self.writes.push(write);
+            }
+        }
         if self.writes.is_empty() {
             return Ok(());
         }

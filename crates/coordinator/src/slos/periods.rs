@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use alerting::internal::{Origin, period};
+use alerting::internal::{MAX_LEAD_IN, Origin, period};
 use model::MonitorId;
 use model::verdict::Verdict;
 use slo::Period;
 use store::{DynStore, MAX_TRANSITIONS, StoreError};
-use verdict::Transition;
+use verdict::{Ms, Transition};
 
 use crate::control::transitions;
 use crate::status::summaries::Summary;
@@ -39,16 +39,38 @@ impl Periods {
                 return Ok(Period::PagedOutage);
             }
         }
+        let known = self.read(store, monitor, origin.at).await?;
+        Ok(period(known, current.since, origin))
+    }
+
+    /// Returns a monitor's transitions, newest first, back to at least the one that applied `at`.
+    pub(super) async fn read(
+        &mut self,
+        store: &DynStore,
+        monitor: &str,
+        at: Ms,
+    ) -> Result<&[Transition], StoreError> {
         let id: MonitorId = monitor.parse().map_err(StoreError::permanent)?;
         let (limit, known) = self.monitors.entry(monitor.to_owned()).or_default();
         while known.len() == *limit
             && *limit < MAX_TRANSITIONS
-            && known.last().is_none_or(|oldest| oldest.at > origin.at)
+            && known.last().is_none_or(|oldest| oldest.at > at)
         {
             *limit = (*limit * 8).clamp(FIRST_READ, MAX_TRANSITIONS);
             let rows = transitions::recent(store, &id, *limit).await?.into_iter();
             *known = rows.map(|(_, transition)| transition).collect();
         }
-        Ok(period(known, current.since, origin))
+        Ok(known)
+    }
+
+    /// Returns the transitions that have been read, or `None` if none were needed.
+    pub(super) fn transitions(&self, monitor: &str) -> Option<&[Transition]> {
+        self.monitors.get(monitor).map(|(_, known)| &known[..])
+    }
+
+    /// Returns whether a probe that [`Self::of`] has seen started shortly before the first verdict.
+    pub(super) fn precedes_first_verdict(&self, monitor: &str, at: Ms) -> bool {
+        let first = self.transitions(monitor).and_then(<[_]>::last);
+        first.is_some_and(|first| (1..=MAX_LEAD_IN).contains(&first.at.saturating_sub(at)))
     }
 }

@@ -10,7 +10,7 @@ use prost::Message as _;
 use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
 use slo::internal::Timing;
-use slo::{Criteria, Probe, Witness};
+use slo::{Criteria, Period, Probe, Witness};
 use store::{History as _, Kept, Position, Provenance, Store as _, StoreError};
 use verdict::Ms;
 use verdict::internal::{Canaries, HostFacts};
@@ -34,9 +34,12 @@ const MAX_PROBE_US: u64 = 600_000_000;
 #[derive(Debug)]
 pub(super) struct DatedProbe {
     pub(super) monitor: String,
+    pub(super) agent: String,
     pub(super) at: Ms,
     pub(super) probe: Probe,
     pub(super) timing: Timing,
+    /// Whether the probe failed at a time when no verdict accounted for that.
+    pub(super) may_be_regional: bool,
     host: HostFacts,
     was_lagging: bool,
 }
@@ -220,8 +223,12 @@ impl ShardScan<'_> {
             received_at: from.received_at_ms / 1000,
             interval: gate_slots::regular_interval(record.slot, at),
         };
+        let is_unexplained =
+            probe.period == Period::Normal || self.periods.precedes_first_verdict(monitor, at);
         Ok(Some(DatedProbe {
             monitor: monitor.to_owned(),
+            agent: from.agent.clone(),
+            may_be_regional: is_unexplained && matches!(probe.outcome, Outcome::Failed(_)),
             at,
             probe,
             timing,

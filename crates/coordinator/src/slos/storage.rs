@@ -9,6 +9,7 @@ use verdict::Ms;
 
 use super::Tracked;
 use super::definition::Rules;
+use super::recent_failures::Failure;
 use super::votes::{Changes, VoteHistory};
 use crate::base::table::OnCorrupt::Skip;
 use crate::base::table::Table;
@@ -17,6 +18,8 @@ use crate::base::table::Table;
 const HEADS: Table<Head> = Table::named("slo-heads", Skip);
 /// The counts of each bucket, with the ID `<slo> <bucket length> <start>` in seconds.
 const BUCKETS: Table<slo::Counts> = Table::named("slo-buckets", Skip);
+/// The recent failures of each monitor, with the ID `<slo> <monitor>`.
+const FAILURES: Table<FailureRow> = Table::named("slo-failures", Skip);
 /// The changes of each agent's eligibility, by agent.
 const VOTES: Table<Changes> = Table::named("slo-votes", Skip);
 /// The only entry is the [`Watermark`].
@@ -54,6 +57,13 @@ pub(super) struct Backfill {
     pub(super) through: Position,
 }
 
+#[derive(Debug, Serialize, Deserialize)]
+struct FailureRow {
+    /// That of the SLO. Releases up to 0.9.0 do not delete these rows with their SLO.
+    incarnation: u64,
+    failures: Vec<Failure>,
+}
+
 fn entry<T: Serialize>(table: Table<T>, id: &str, value: Option<&T>) -> EntryValue {
     EntryValue {
         collection: table.collection(),
@@ -76,6 +86,20 @@ pub(super) fn bucket(slo: &str, key: BucketKey, counts: Option<&slo::Counts>) ->
         &format!("{slo} {} {start}", level.seconds()),
         counts,
     )
+}
+
+/// Returns the write that stores a monitor's recent failures, or deletes them if there are none.
+pub(super) fn failures(
+    slo: &str,
+    incarnation: u64,
+    monitor: &str,
+    failures: Vec<Failure>,
+) -> EntryValue {
+    let row = (!failures.is_empty()).then_some(FailureRow {
+        incarnation,
+        failures,
+    });
+    entry(FAILURES, &format!("{slo} {monitor}"), row.as_ref())
 }
 
 pub(super) fn votes(agent: &str, changes: Option<&Changes>) -> EntryValue {
@@ -106,6 +130,15 @@ pub(super) async fn load(store: &DynStore) -> Result<Stored, StoreError> {
             && let Some(slo) = stored.slos.get_mut(name)
         {
             slo.series.restore(key, counts);
+        }
+    }
+    let mut rows = FAILURES.scan(store, "");
+    while let Some((id, row)) = rows.next().await? {
+        if let Some((name, monitor)) = id.rsplit_once(' ')
+            && let Some(slo) = stored.slos.get_mut(name)
+            && slo.head.incarnation == row.incarnation
+        {
+            slo.failures.restore(monitor.to_owned(), row.failures);
         }
     }
     stored.votes.agents = VOTES.scan(store, "").collect().await?;

@@ -9,6 +9,7 @@ use slo::{Counts, Criteria, Level};
 use store::{EntryValue, StoreError};
 use verdict::Ms;
 
+use super::recent_failures::Failure;
 use super::scan::DatedProbe;
 use super::{Tracked, storage};
 
@@ -44,6 +45,10 @@ struct NewCounts {
     minutes: BTreeMap<u64, Counts>,
     /// The start and the grade of each probe of the monitors that have an alert.
     alerting: BTreeMap<String, Vec<(Ms, Grade)>>,
+    /// The counted failures that may turn out to be regional, with their monitors.
+    failures: Vec<(String, Failure)>,
+    /// Those that have turned out to lead to an outage.
+    paged: Vec<(String, Failure)>,
 }
 
 impl NewCounts {
@@ -63,6 +68,8 @@ impl Tally {
             alerting: (slo.pager.open().into_keys())
                 .map(|monitor| (monitor, Vec::new()))
                 .collect(),
+            failures: Vec::new(),
+            paged: Vec::new(),
         });
         Self(empty.collect())
     }
@@ -101,6 +108,10 @@ impl Tally {
             if let Some(probes) = slo.alerting.get_mut(&dated.monitor) {
                 probes.push((dated.at, grade));
             }
+            if grade == Grade::Bad && dated.may_be_regional && !criteria.include_regional {
+                slo.failures
+                    .push((dated.monitor.clone(), Failure::of(dated)));
+            }
             is_bad |= grade == Grade::Bad;
         }
         is_bad
@@ -119,6 +130,7 @@ impl Tally {
                 dated.timing,
                 counts,
             );
+            slo.paged.push((dated.monitor.clone(), Failure::of(dated)));
         }
     }
 
@@ -129,7 +141,14 @@ impl Tally {
             let Some(slo) = slos.get_mut(&new.slo) else {
                 continue;
             };
+            for (monitor, failure) in new.failures {
+                slo.failures.add(monitor, failure);
+            }
+            // The marks of an outage apply to counted failures, so these are restored first.
             let mut changed = BTreeSet::new();
+            for (monitor, failure) in &new.paged {
+                changed.extend(slo.failures.confirm(monitor, failure, &mut slo.series));
+            }
             for (start, counts) in &new.minutes {
                 changed.extend(slo.series.add(*start, counts));
             }
