@@ -19,6 +19,35 @@ const HIGH_BURN_RATE: f64 = 6.0;
 /// compared with the budget of the whole period.
 const MIN_COVERAGE: f64 = 0.9;
 
+/// From this many bad probes, a small sample is judged too. A burn-rate alert needs as many.
+const MIN_BAD_PROBES: u64 = 6;
+
+/// Returns the number of probes among which the objective allows one bad probe.
+fn needed_probes(slo: &SloStatus) -> u64 {
+    (100.0 / (100.0 - slo.objective)).round() as u64
+}
+
+/// Returns whether one bad probe would spend the whole budget, and only a few are bad.
+fn is_small_sample(slo: &SloStatus, figures: &SloFigures) -> bool {
+    figures.budget_remaining.is_some()
+        && figures.total < needed_probes(slo)
+        && figures.failed + figures.slow < MIN_BAD_PROBES
+}
+
+/// Returns whether the rolling window has too few probes to tell if the objective is met.
+pub(crate) fn has_too_few_probes(slo: &SloStatus) -> bool {
+    slo.alerts.is_empty() && is_small_sample(slo, &slo.figures)
+}
+
+/// Returns the state of a day or a month in an SLO's report.
+fn period_state(slo: &SloStatus, figures: &SloFigures) -> State {
+    if has_too_few_probes(slo) && is_small_sample(slo, figures) {
+        slo.shown()
+    } else {
+        figures.shown()
+    }
+}
+
 impl Stateful for SloFigures {
     fn shown(&self) -> State {
         match self.budget_remaining {
@@ -42,6 +71,7 @@ impl Stateful for SloStatus {
             .is_some_and(|rate| rate >= HIGH_BURN_RATE);
         match self.figures.budget_remaining {
             None => Tone::Unknown.named("No data"),
+            Some(_) if has_too_few_probes(self) => Tone::Unknown.named("Too few probes"),
             Some(..=0.0) => Tone::Down.named("Budget spent"),
             Some(_) if self.alerts.iter().any(|alert| alert.critical) => {
                 Tone::Down.named("Burning fast")
@@ -53,9 +83,12 @@ impl Stateful for SloStatus {
     }
 }
 
-/// Formats the share of the error budget that is left, or returns `Spent`.
-fn share_left(figures: &SloFigures) -> String {
-    if figures.is_exhausted() {
+/// Formats the share of the error budget that is left, or says why there is no such figure.
+fn share_left(slo: &SloStatus) -> String {
+    let figures = &slo.figures;
+    if has_too_few_probes(slo) {
+        "Too early".to_owned()
+    } else if figures.is_exhausted() {
         "Spent".to_owned()
     } else {
         figures.budget_remaining.share()

@@ -292,6 +292,34 @@ fn overspent_budget_is_shown_as_time_only_if_the_data_covers_the_window() {
 }
 
 #[test]
+fn a_small_sample_is_judged_only_if_many_probes_are_bad() {
+    let mut slo = PLAIN.decode::<Vec<SloStatus>>(sample::slos()).remove(0);
+    slo.objective = 99.9;
+    slo.figures.slow = 0;
+    for (failed, total, is_too_few) in [
+        (0, 9, true),
+        (2, 999, true),
+        (2, 1000, false),
+        (6, 9, false),
+    ] {
+        slo.figures.failed = failed;
+        slo.figures.total = total;
+        slo.figures.budget_remaining = Some(if failed == 0 { 1.0 } else { -1.0 });
+
+        let pages = slo_pages(&slo);
+        for html in &pages {
+            assert_eq!(
+                html.contains("Too few probes"),
+                is_too_few,
+                "{failed} of {total}"
+            );
+            assert_eq!(html.contains(">Spent<"), !is_too_few, "{failed} of {total}");
+        }
+        assert_eq!(pages[1].contains("exits with 1"), is_too_few && failed > 0);
+    }
+}
+
+#[test]
 fn high_burn_rate_is_shown_without_an_alert() {
     let mut slo = PLAIN.decode::<Vec<SloStatus>>(sample::slos()).remove(0);
     assert!(slo.alerts.is_empty());
