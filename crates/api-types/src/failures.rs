@@ -129,6 +129,9 @@ pub struct IncidentFailure {
     pub rpc_code: Option<i64>,
     /// The server's ID for the request, from a header such as `x-request-id`.
     pub request_id: Option<String>,
+    /// W3C trace ID of the probe. Absent unless the monitor sets `trace_context`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trace_id: Option<String>,
     /// The server's words in one line of at most 200 characters: the message of an error, or the
     /// title or text of a page. Empty if there are none.
     #[serde(default)]
@@ -167,6 +170,7 @@ impl IncidentFailure {
             http_status: None,
             rpc_code: None,
             request_id: None,
+            trace_id: None,
             excerpt: String::new(),
             detail: String::new(),
             headers: BTreeMap::new(),

@@ -107,6 +107,8 @@ pub struct Sequence {
     reads: Vec<reads::Read>,
     reads_done: usize,
     fails_on_error_result: bool,
+    /// The origin whose requests get the header `traceparent`, if the monitor enables that.
+    traced_origin: Option<url::Origin>,
     widgets: widgets::Widgets,
     server_requests: usize,
     /// Exchanges outside any step: responses to server requests, and cancellation notifications.

@@ -55,7 +55,7 @@ fn every_field(ca: &Ca) -> Fields {
         "ca": ca.pem(), "client_cert": client.cert.pem(),
         "client_key": client.signing_key.serialize_pem(),
         "family": "ipv4", "http": "1.1", "alt_svc": true, "trace_context": true, "login_check": true,
-        "fail_on_error_result": true,
+        "fail_on_error_result": true, "trace_header": true,
     });
     let others = json!({
         "regions": ["eu"], "agent_labels": { "tier": "test" }, "max_requests_per_minute": 500,

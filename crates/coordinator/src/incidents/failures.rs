@@ -109,6 +109,7 @@ impl Incidents {
                 headline,
                 status,
                 request_id,
+                failure.trace_id.unwrap_or_default(),
                 failure.excerpt,
                 failure.detail,
                 failure.body,

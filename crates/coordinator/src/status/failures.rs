@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::failures::IncidentFailure;
-use model::{Outcome, Reason, text};
+use model::{Outcome, Reason, TraceId, text};
 use rpc::internal::v1;
 use rpc::internal::{failure_key, finding_of, response_of};
 use serde::{Deserialize, Serialize};
@@ -70,6 +70,7 @@ impl Example {
             .map(|it| text::line(&it.edge_id, 128));
         let request_id = captured.request_id().cloned();
         failure.request_id = request_id.or(edge_id.filter(|id| !id.is_empty()));
+        failure.trace_id = TraceId::read(&record.trace_id).map(|trace| trace.to_string());
         (failure.rpc_code, failure.excerpt) = (captured.rpc_code, captured.excerpt);
         (failure.headers, failure.body) = (captured.headers, captured.body);
         failure.body_note = captured.body_note;

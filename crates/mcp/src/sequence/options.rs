@@ -22,6 +22,8 @@ pub struct PlanOptions {
     pub list_wait: ListWait,
     /// Set while no tool may be called.
     pub paused_calls: Option<PausedCalls>,
+    /// Whether the plan's trace is also sent as the HTTP header `traceparent`.
+    pub sends_trace_header: bool,
 }
 
 impl PlanOptions {
@@ -33,6 +35,7 @@ impl PlanOptions {
         additions: Vec::new(),
         list_wait: ListWait::NEVER,
         paused_calls: None,
+        sends_trace_header: false,
     };
 
     /// Returns the options of a monitor's probes.
@@ -47,6 +50,7 @@ impl PlanOptions {
             additions: Vec::new(),
             list_wait: ListWait::NEVER,
             paused_calls: None,
+            sends_trace_header: options.trace_header,
         }
     }
 }

@@ -80,16 +80,9 @@ impl Sequence {
             params = subscribe::params();
         }
         extra.add_to(&mut params);
-        if let Some(trace) = self.plan.trace {
+        if let Some(parent) = self.traceparent() {
             let meta = params.entry("_meta").or_insert_with(|| json!({}));
-            // Span 0 is the probe itself, so the spans of steps start at 1. During detection, a
-            // step's position in the report is not known yet.
-            let span = if matches!(self.detection, Detection::Running) {
-                0
-            } else {
-                self.findings.steps.len() + 1
-            };
-            meta["traceparent"] = trace.parent(span).into();
+            meta["traceparent"] = parent.into();
         }
         if step == Step::Initialized {
             return (
@@ -110,6 +103,18 @@ impl Sequence {
         let mut request = self.protocol.message(step, Some(id), params);
         request.headers.extend(mirrored);
         (request, Some(id), expect)
+    }
+
+    /// Returns the `traceparent` of the current step, or `None` if the probe is not traced.
+    pub(super) fn traceparent(&self) -> Option<String> {
+        // Span 0 is the probe itself, so the spans of steps start at 1. During detection, a
+        // step's position in the report is not known yet.
+        let span = if matches!(self.detection, Detection::Running) {
+            0
+        } else {
+            self.findings.steps.len() + 1
+        };
+        self.plan.trace.map(|trace| trace.parent(span))
     }
 
     /// Returns what the monitor or a real application adds to the `_meta` of the next request.

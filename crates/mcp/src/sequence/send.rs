@@ -26,10 +26,22 @@ impl Sequence {
         self.transmit(exchange, request);
     }
 
-    /// Queues a request, with cookies if they are in use.
+    /// Queues a request, with cookies and the trace header if they are in use.
     pub(super) fn transmit(&mut self, exchange: ExchangeId, mut request: Request) {
         self.affinity.add_cookies(&mut request);
+        self.add_trace_header(&mut request);
         self.commands.push_back(Command::Send { exchange, request });
+    }
+
+    /// Adds `traceparent` unless a redirect has led to another origin. The driver replaces it with
+    /// the user's own header of that name.
+    fn add_trace_header(&self, request: &mut Request) {
+        if let Some(origin) = &self.traced_origin
+            && *origin == request.url.origin()
+            && let Some(Ok(parent)) = self.traceparent().map(http::HeaderValue::try_from)
+        {
+            request.headers.insert("traceparent", parent);
+        }
     }
 
     /// Sends a request that belongs to no step, and whose response is not needed.

@@ -94,6 +94,7 @@ impl Sequence {
                 additions: options.additions.clone(),
             },
             deadline: flow::after(now, plan.total_timeout),
+            traced_origin: (options.sends_trace_header).then(|| plan.url.as_url().origin()),
             plan,
             depth,
             findings: Findings::default(),

@@ -65,6 +65,10 @@ pub struct MonitorOptions {
     /// Names of tools whose changes do not warn, at most 64. `*` matches any text, as in `beta_*`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignore_tools: Vec<String>,
+    /// Whether requests also carry `traceparent` as an HTTP header, so that a proxy's spans become
+    /// part of the probe's trace. It requires `trace_context`. Default: false.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub trace_header: bool,
 }
 
 impl Default for MonitorOptions {
@@ -82,6 +86,7 @@ impl Default for MonitorOptions {
             widgets: false,
             ignore_warnings: BTreeSet::new(),
             ignore_tools: Vec::new(),
+            trace_header: false,
         }
     }
 }
@@ -113,6 +118,7 @@ impl MonitorOptions {
         "widgets",
         "ignore_warnings",
         "ignore_tools",
+        "trace_header",
     ];
 
     /// Returns whether agents check the target's addresses that probes do not use.
@@ -150,6 +156,12 @@ impl MonitorOptions {
             problems.push(FieldError::new(
                 "/display_name",
                 "must be one line of 1 to 100 characters, without control characters",
+            ));
+        }
+        if self.trace_header && !spec.trace_context {
+            problems.push(FieldError::new(
+                "/trace_header",
+                "requires `trace_context`; set both fields or neither",
             ));
         }
         if self.max_tool_tokens == Some(0) {

@@ -60,6 +60,7 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("http", Probing, &[Exporter, Local]),
     ("alt_svc", Probing, &[Exporter, Local]),
     ("trace_context", Probing, &[]),
+    ("trace_header", Probing, &[]),
     ("login_check", Probing, &[OnDemand, Local]),
     ("read_resources", Probing, &[OnDemand, Local]),
     ("get_prompts", Probing, &[OnDemand, Local]),

@@ -45,6 +45,7 @@ pub(super) fn message(
     } else if !incident.drill && replacement(incident, context).is_none() {
         problem.recall(&mut message);
         message.fact("Request ID", problem.request_id());
+        message.fact("Trace ID", problem.trace_id());
         message.fact("Remaining", remaining(incident).as_deref());
     }
     affected(&mut message, incident, context);

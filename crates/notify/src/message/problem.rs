@@ -141,6 +141,7 @@ impl<'a> Problem<'a> {
         }
         message.fact("Errors", self.errors.as_deref());
         message.fact("Request ID", self.request_id());
+        message.fact("Trace ID", self.trace_id());
     }
 
     /// Returns whether the remark only says where probes fail and succeed, which other lines do too.
@@ -205,6 +206,10 @@ impl<'a> Problem<'a> {
         self.failure?.request_id.as_deref()
     }
 
+    pub(super) fn trace_id(&self) -> Option<&str> {
+        self.failure?.trace_id.as_deref()
+    }
+
     /// Describes the request, unless the failure came before any was sent.
     pub(super) fn request(&self) -> String {
         let is_unsent = self
@@ -231,6 +236,7 @@ impl<'a> Problem<'a> {
                 .iter()
                 .map(|id| format!("request ID {id}")),
         );
+        parts.extend(failure.trace_id.iter().map(|id| format!("trace ID {id}")));
         parts.join(", ")
     }
 

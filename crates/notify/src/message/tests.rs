@@ -26,6 +26,7 @@ fn incident(reason: &str, summary: &str) -> Incident {
 fn opening(incident: Incident, excerpt: &str) -> Message {
     let mut failure = IncidentFailure::new("docs", Time::default(), Step::Ping, Reason::Server5xx);
     (failure.http_status, failure.request_id) = (Some(500), Some("7f3a".to_owned()));
+    failure.trace_id = Some("0af7".to_owned());
     excerpt.clone_into(&mut failure.excerpt);
     failure.detail = "an empty body".to_owned();
     let failures = vec![failure];
@@ -53,7 +54,7 @@ fn the_error_and_the_servers_words_come_first_and_stay_text() {
         "Server said, Failed request, Monitor, Failing from, Since, Deploy, Next step, Evidence, \
          Incident"
     );
-    assert_eq!(message.facts[1].1, "ping, request ID 7f3a");
+    assert_eq!(message.facts[1].1, "ping, request ID 7f3a, trace ID 0af7");
 }
 
 #[test]

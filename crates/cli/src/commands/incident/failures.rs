@@ -44,11 +44,15 @@ fn paragraph(failure: &IncidentFailure) -> String {
         .body_note
         .iter()
         .map(|it| format!("({})", prose(it)));
-    let facts: [(&str, Vec<String>); 7] = [
+    let facts: [(&str, Vec<String>); 8] = [
         ("Error", vec![prose(failure.words())]),
         (
             "Request ID",
             failure.request_id.iter().map(|id| prose(id)).collect(),
+        ),
+        (
+            "Trace ID",
+            failure.trace_id.iter().map(|id| prose(id)).collect(),
         ),
         (
             "Seen",

@@ -162,7 +162,9 @@ fn add_affected(selection: &mut AgentSelection, affected: &[Said], members: &[Ca
 fn reduce(full: &MonitorDefinition, may_write: bool) -> (MonitorDefinition, Vec<String>) {
     let (mut spec, mut notes) = (full.clone(), Vec::new());
     let mut omitted = Usage::OnDemand.omitted(full);
-    omitted.retain(|field| ["contract", "trace_context"].contains(&field.as_str()));
+    omitted.retain(|field| ["contract", "trace_context", "trace_header"].contains(&field.as_str()));
+    // An older agent could not run a probe that has this option.
+    spec.options.trace_header = false;
     // This test takes longer than a person waits.
     omitted.extend(spec.idle_stream.take().map(|_| "idle_stream".to_owned()));
     if !omitted.is_empty() {

@@ -141,6 +141,21 @@ mod tests {
         assert!(row.iter().map(|it| it.key).eq([1, 2, 7]));
     }
 
+    /// A row that does not change is not written, and causes no message.
+    #[test]
+    fn another_trace_of_the_same_failure_leaves_the_row_unchanged() {
+        let traced = |began, id: &str| {
+            let mut failed = example(1, "eu", began, "no slots");
+            failed.failure.trace_id = Some(id.to_owned());
+            kept(vec![failed]).remove(0)
+        };
+        let mut row = vec![traced(110, "first")];
+
+        merge(&mut row, traced(120, "second"), None);
+
+        assert_eq!(row, [traced(110, "first")]);
+    }
+
     #[test]
     fn row_of_the_largest_bodies_fits_its_limit() {
         // A quote takes two bytes in JSON.

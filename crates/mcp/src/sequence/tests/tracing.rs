@@ -3,6 +3,7 @@
 use model::TraceId;
 
 use super::*;
+use crate::internal::{Depth, PlanOptions, with_depth};
 
 /// `traceparent` is an unprefixed key in `_meta` (SEP-414).
 #[test]
@@ -15,6 +16,7 @@ fn each_request_carries_the_span_of_its_step() {
         let run = run(traced, server);
         assert_eq!(run.findings.era, Some(known));
         assert_eq!(run.outcome, Outcome::Ok);
+        assert!(run.requests.iter().all(|request| header(request).is_none()));
         let mut traced_requests = 0;
         let first: Value = serde_json::from_slice(&run.requests[0].body).unwrap();
         assert_eq!(first["params"]["_meta"]["traceparent"], trace.parent(0));
@@ -31,5 +33,57 @@ fn each_request_carries_the_span_of_its_step() {
             traced_requests += 1;
         }
         assert!(traced_requests >= 3, "{traced_requests}");
+    }
+}
+
+fn header(request: &Request) -> Option<&str> {
+    Some(request.headers.get("traceparent")?.to_str().unwrap())
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the start of the simulated clock"
+)]
+fn run_with_header(mut plan: Plan, server: impl FnMut(&Request) -> Action) -> Run {
+    plan.trace = Some(TraceId::new(7));
+    let options = PlanOptions {
+        sends_trace_header: true,
+        ..PlanOptions::default()
+    };
+
+    let now = Instant::now();
+    let sequence = with_depth(plan, Depth::Standard, &options, 1, now);
+    run_sequence(sequence, now, server, |_, _, _| false)
+}
+
+#[test]
+fn the_header_names_the_same_span_as_the_body() {
+    for server in [modern as fn(&Request) -> Action, legacy] {
+        let run = run_with_header(call_plan(), server);
+        assert_eq!(run.outcome, Outcome::Ok);
+
+        for request in &run.requests {
+            let parent = header(request).unwrap();
+            if request.method == Method::POST {
+                let body: Value = serde_json::from_slice(&request.body).unwrap();
+                assert_eq!(body["params"]["_meta"]["traceparent"], parent);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_header_does_not_follow_a_redirect_to_another_origin() {
+    let mut plan = plan();
+    plan.url = "http://h.example/mcp".parse().unwrap();
+    let run = run_with_header(plan, |request| match request.url.scheme() {
+        "http" => Action::Head(308, &[("location", "https://h.example/mcp")]),
+        _ => modern(request),
+    });
+
+    let is_redirected = |request: &Request| request.url.scheme() == "https";
+    assert!(run.requests.iter().any(is_redirected));
+    for request in &run.requests {
+        assert_eq!(header(request).is_none(), is_redirected(request));
     }
 }
