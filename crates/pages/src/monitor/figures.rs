@@ -7,6 +7,7 @@ use api_types::slos::SloStatus;
 use super::{MonitorPage, MonitorView};
 use crate::charts::Histogram;
 use crate::format::{Moment as _, Number as _};
+use crate::slos::has_too_few_probes;
 use crate::state::{State, Tone};
 
 /// The share of time without an outage, as a status page counts it.
@@ -65,10 +66,13 @@ impl MonitorPage<'_> {
         Some(refused.map(|count| count.count).sum()).filter(|sum| *sum > 0)
     }
 
-    /// Returns the SLO with the least budget left.
+    /// Returns the SLO with the least budget left, preferably among those with enough probes.
     pub(super) fn tightest_slo(&self) -> Option<&SloStatus> {
         let left = |slo: &SloStatus| slo.figures.budget_remaining.unwrap_or(f64::INFINITY);
-        self.slos.iter().min_by(|a, b| left(a).total_cmp(&left(b)))
+        self.slos.iter().min_by(|a, b| {
+            let by_sample = has_too_few_probes(a).cmp(&has_too_few_probes(b));
+            by_sample.then(left(a).total_cmp(&left(b)))
+        })
     }
 
     /// Returns the earliest expiry of a server certificate, and the time that is left.
