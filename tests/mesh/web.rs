@@ -19,6 +19,7 @@ mod sessions;
 mod setup;
 mod slowness;
 mod stand_ins;
+mod surprises;
 mod tool_latency;
 mod widgets;
 

@@ -37,7 +37,8 @@ pub struct Resource<S = Value> {
     /// Name of the source that owns the resource and may prune it. Absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Facts that need attention, such as a monitor that was deleted. Absent in lists.
+    /// Facts that need attention, such as a monitor that was deleted. A list has only those of
+    /// channels that no route uses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<FieldError>,
     /// What the request would have done. Present only in a dry run.

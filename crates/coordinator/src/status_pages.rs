@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use resource::internal::Logo;
 use resource::{Kind, Resource, StatusPageSpec};
 use status_page::Page;
-use status_page::internal::{Extras, View, revised};
+use status_page::internal::{ACKNOWLEDGED, Extras, View, may_show, revised};
 use store::{DynStore, StoreError};
 use tokio::time::Instant;
 use url::Url;
@@ -141,6 +141,20 @@ impl StatusPages {
             Some(port) => format!("{scheme}://{domain}:{port}/"),
             None => format!("{scheme}://{domain}/"),
         })
+    }
+
+    /// Returns whether a page is served even if it has no domain.
+    pub(crate) fn has_listener(&self) -> bool {
+        self.listener.get().is_some()
+    }
+
+    /// Returns the update that acknowledging an incident can post on a page, if any.
+    pub(crate) fn public_acknowledgement(&self, incident: &Incident) -> Option<&'static str> {
+        let resources = self.sources.resources.snapshot();
+        let mut pages = resources.status_pages.values();
+        pages
+            .any(|page| may_show(&page.spec, incident) && self.url(&page.name).is_some())
+            .then_some(ACKNOWLEDGED)
     }
 
     /// Returns the URL of a page for operators, or `None` if the page is not served.

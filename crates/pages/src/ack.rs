@@ -21,4 +21,6 @@ pub struct AckPage<'a> {
     pub token: &'a str,
     /// The name of the browser's session, if it has one.
     pub name: &'a str,
+    /// The update that acknowledging can post on a status page.
+    pub public_acknowledgement: Option<&'a str>,
 }

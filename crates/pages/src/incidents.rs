@@ -117,6 +117,8 @@ pub struct IncidentView<'a> {
     pub hidden_deliveries: Option<HiddenDeliveries>,
     /// When the incident resolves, if it is recovering.
     pub closes_at: Option<Time>,
+    /// The update that acknowledging can post on a status page.
+    pub public_acknowledgement: Option<&'a str>,
     /// The probes of the monitor that the evidence is about.
     pub surroundings: Option<Surroundings<'a>>,
 }

@@ -81,9 +81,29 @@ pub struct MeshView<'a> {
     pub detail: Option<&'a api_types::agents::AgentListDetail>,
     /// The coordinator's version.
     pub version: Option<&'a str>,
+    /// The channels that no route uses.
+    pub unused_channels: &'a [String],
 }
 
 impl MeshView<'_> {
+    fn is_unused(&self, channel: &ChannelHealth) -> bool {
+        self.unused_channels.contains(&channel.channel)
+    }
+
+    fn channel_state(&self, channel: &ChannelHealth) -> State {
+        if channel.state == ChannelState::Ok && self.is_unused(channel) {
+            return Tone::Degraded.named("No route");
+        }
+        channel.state.shown()
+    }
+
+    fn working_channels(&self) -> usize {
+        let channels = self.channels.unwrap_or_default().iter();
+        channels
+            .filter(|channel| channel.state == ChannelState::Ok && !self.is_unused(channel))
+            .count()
+    }
+
     /// Returns the coordinator's version if the agent has another.
     fn newer_version(&self, agent: &Agent) -> Option<&str> {
         let own = &agent.activity.as_ref()?.version;
@@ -157,12 +177,5 @@ impl MeshPage<'_> {
 
     fn matrix(&self) -> Option<Matrix<'_>> {
         Matrix::new(self.peers)
-    }
-
-    fn working_channels(&self) -> usize {
-        let channels = self.channels.unwrap_or_default().iter();
-        channels
-            .filter(|channel| channel.state == ChannelState::Ok)
-            .count()
     }
 }

@@ -102,6 +102,7 @@ pub(crate) fn overview(page: &OverviewPage<'_>) -> askama::Result<String> {
 
 pub(crate) const fn incident<'a>(page: &IncidentPage<'a>) -> IncidentView<'a> {
     IncidentView {
+        public_acknowledgement: None,
         page: *page,
         contract: None,
         tool_lists: ToolLists::EMPTY,
@@ -129,6 +130,7 @@ pub(crate) fn incidents<'a>(page: &IncidentsPage<'a>) -> IncidentsView<'a> {
 
 pub(crate) const fn mesh<'a>(page: &MeshPage<'a>) -> MeshView<'a> {
     MeshView {
+        unused_channels: &[],
         page: *page,
         detail: None,
         version: None,

@@ -7,3 +7,4 @@ pub use crate::history::observed;
 pub use crate::html::html_with;
 pub use crate::projection::*;
 pub use crate::statuspage::summary_json_with;
+pub use crate::wording::ACKNOWLEDGED;

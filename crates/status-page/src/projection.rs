@@ -21,7 +21,7 @@ mod view;
 pub use clock_steps::ClockSteps;
 pub use false_alarms::failing_periods;
 pub use gaps::{Gaps, Progress};
-pub use incidents::revised;
+pub use incidents::{may_show, revised};
 pub use log::Log;
 pub use members::Members;
 pub use timeline::Timeline;

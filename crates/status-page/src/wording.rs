@@ -101,6 +101,9 @@ impl Maintenance {
     }
 }
 
+/// The update that an acknowledgement posts.
+pub const ACKNOWLEDGED: &str = "We are investigating the problem.";
+
 impl UpdateKind {
     fn is_closure(&self) -> bool {
         matches!(self, Self::Note(text) if text.as_str() == CLOSED)
@@ -125,7 +128,7 @@ impl UpdateKind {
             Self::Detected(
                 State::Operational | State::NoData | State::Maintenance | State::Degraded,
             ) => "We are aware of a problem with the service.",
-            Self::Acknowledged => "We are investigating the problem.",
+            Self::Acknowledged => ACKNOWLEDGED,
             Self::Note(text) => text.as_str(),
             Self::Resolved => "This incident has been resolved.",
         }

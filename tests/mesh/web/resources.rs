@@ -10,7 +10,7 @@ use support::mesh::Coordinator;
 use super::{Browser, Pairs, api, create_key, read};
 
 /// Starts a coordinator with two monitors and two channels. The address closes every connection.
-async fn start() -> (Coordinator, Browser, SocketAddr) {
+pub(super) async fn start() -> (Coordinator, Browser, SocketAddr) {
     let (coordinator, browser) = super::setup::start().await;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -29,7 +29,7 @@ fn attribute<'a>(tag: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Sends the form on a page as a browser would, with some fields changed.
-async fn send(browser: &Browser, page: &str, changes: Pairs<'_>) -> Response {
+pub(super) async fn send(browser: &Browser, page: &str, changes: Pairs<'_>) -> Response {
     let form = page
         .split_once(r#"<form class="card settings""#)
         .expect(page)
@@ -61,7 +61,7 @@ async fn send(browser: &Browser, page: &str, changes: Pairs<'_>) -> Response {
 }
 
 #[track_caller]
-fn expect(response: &Response, status: u16, text: &str) {
+pub(super) fn expect(response: &Response, status: u16, text: &str) {
     assert!(
         response.status == status && response.body.contains(text),
         "{}: {}",

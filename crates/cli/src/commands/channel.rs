@@ -149,7 +149,27 @@ async fn list(args: ListArgs) -> Result<(), Error> {
     args.output.print(&raw, &table(&rows))?;
     let hint = "There are no channels. Add one with `parallax channel add` or `parallax apply`.";
     args.output.explain_empty(channels.is_empty(), hint);
+    if !args.output.is_json() {
+        print_warnings(&channels);
+    }
     Ok(())
+}
+
+fn print_warnings(channels: &[Resource]) {
+    for channel in channels {
+        for warning in &channel.warnings {
+            let (name, detail) = (text(&channel.id), prose(&warning.detail));
+            style::eprint(&format!("warning: channel {name}: {detail}\n"));
+        }
+    }
+}
+
+/// Prints a warning for each channel that no route uses.
+pub(super) async fn warn_if_unused(api: &Options) {
+    // The caller's change has succeeded, so a failure of this check must not fail it.
+    if let Ok((channels, _)) = super::resource::list(api, Kind::Channel).await {
+        print_warnings(&channels);
+    }
 }
 
 async fn show(args: ShowArgs) -> Result<(), Error> {

@@ -46,6 +46,8 @@ enum Command {
     /// should receive it does not.
     Drill(drill::Drill),
     /// Acknowledge an incident, which stops reminders and escalation until a failure is new or worse
+    ///
+    /// A status page that shows the problem gets the update "We are investigating the problem."
     #[command(visible_alias = "acknowledge")]
     Ack(Respond),
     /// Add a note to an incident's timeline

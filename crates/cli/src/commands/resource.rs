@@ -166,6 +166,9 @@ impl DeleteArgs {
         if matches!(kind, Kind::Channel | Kind::Route) {
             super::route::warn_if_uncovered(&self.api).await;
         }
+        if kind == Kind::Route {
+            super::channel::warn_if_unused(&self.api).await;
+        }
         Ok(exit::HEALTHY)
     }
 }

@@ -166,5 +166,8 @@ pub(super) async fn create(
     if matches!(kind, Kind::Channel | Kind::Route) {
         super::route::warn_if_uncovered(api).await;
     }
+    if kind == Kind::Route {
+        super::channel::warn_if_unused(api).await;
+    }
     Ok(exit::HEALTHY)
 }

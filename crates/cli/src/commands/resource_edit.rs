@@ -189,6 +189,8 @@ impl EditArgs {
         }
         if self.dry_run {
             style::eprint("dry run: nothing was changed\n");
+        } else if kind == Kind::Route {
+            super::channel::warn_if_unused(&self.api).await;
         }
         Ok(())
     }

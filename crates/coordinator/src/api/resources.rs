@@ -27,6 +27,7 @@ use super::sessions::ClientHost;
 use super::{Shared, convert};
 use crate::access::audit::Unchanged;
 use crate::resources::audit::status_of;
+use crate::resources::warnings::for_channel;
 use crate::resources::{ApplyError, ApplyOptions};
 use crate::state::AppState;
 
@@ -64,7 +65,12 @@ pub(super) async fn list(
     let (page, next_cursor) = listing.page(matching, |found| &found.name);
     let page = Vec::from_iter(page.into_iter().map(|found| {
         let options = state.resources.options(kind, &found.name);
-        to_wire(found, &options)
+        let mut listed = to_wire(found, &options);
+        // The other warnings would have to read every monitor.
+        if kind == Kind::Channel {
+            listed.warnings = convert::field_errors(Vec::from_iter(for_channel(&set, &listed.id)));
+        }
+        listed
     }));
     let mut body = json!({ kind.plural(): page });
     if let Some(cursor) = &next_cursor {

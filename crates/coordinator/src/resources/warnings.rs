@@ -25,6 +25,12 @@ pub(crate) fn for_monitor(resources: &ResourceSet, monitor: &Monitor) -> Option<
     is_uncovered.then(|| FieldError::new(NO_ROUTE_POINTER, detail))
 }
 
+/// Returns the warning for a channel that no route uses.
+pub(crate) fn for_channel(resources: &ResourceSet, name: &str) -> Option<FieldError> {
+    let detail = "no route names this channel, so it receives nothing; add it to a route";
+    (!is_channel_used(resources, name)).then(|| FieldError::new("", detail))
+}
+
 /// The monitors against which resources are checked.
 #[derive(Debug)]
 pub(crate) struct Inventory {
@@ -98,11 +104,8 @@ impl Inventory {
                 "/labels",
                 "no monitor has all of these labels, so the SLO measures nothing; correct them",
             ),
-            Spec::Channel(_) if !is_channel_used(resources, &resource.name) => (
-                "",
-                "no route names this channel, so it receives nothing; add it to a route",
-            ),
-            Spec::Channel(_) | Spec::Slo(_) | Spec::StatusPage(_) => return None,
+            Spec::Channel(_) => return for_channel(resources, &resource.name),
+            Spec::Slo(_) | Spec::StatusPage(_) => return None,
         };
         Some(FieldError::new(pointer, detail))
     }

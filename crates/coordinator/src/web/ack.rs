@@ -56,13 +56,17 @@ async fn open(state: &AppState, token: &str) -> Result<(AckClaims, Incident), Fa
     Ok((claims, seen))
 }
 
-fn render(token: &str, name: &str, result: Result<&Incident, &Failure>) -> Page {
+fn render(state: &AppState, token: &str, name: &str, result: Result<&Incident, &Failure>) -> Page {
+    let pages = &state.features.status_pages;
     let page = AckPage {
         now: telemetry::clock::wall().into(),
         id: token.split('.').next().and_then(|id| id.parse().ok()),
         incident: result.map_err(|failure| &*failure.detail),
         token,
         name,
+        public_acknowledgement: result
+            .ok()
+            .and_then(|incident| pages.public_acknowledgement(incident)),
     };
     let status = result.map_or_else(|failure| failure.status, |_| StatusCode::OK);
     Ok((status, Html(page.render().map_err(Failure::internal)?)).into_response())
@@ -75,6 +79,7 @@ pub(super) async fn show(State(web): State<Arc<Web>>, head: Parts) -> Page {
     let session = session::current(&web.state, &head.headers).await?;
     let name = session.map(|it| it.key.name).unwrap_or_default();
     render(
+        &web.state,
         query.get("token"),
         &name,
         result.as_ref().map(|(_, seen)| seen),
@@ -93,7 +98,7 @@ pub(super) async fn submit(State(web): State<Arc<Web>>, request: Request) -> Pag
                 .clients
                 .audit
                 .record_rejection(address, None, ACTION, failure.status.as_u16());
-            return render(token, "", Err(&failure));
+            return render(&state, token, "", Err(&failure));
         }
     };
     // The name is not verified, so it must not pass for that of a session.

@@ -142,6 +142,11 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         false_alarm: detail.false_alarm.as_ref(),
         hidden_deliveries: detail.hidden_deliveries,
         closes_at: detail.closes_at,
+        public_acknowledgement: visit
+            .state()
+            .features
+            .status_pages
+            .public_acknowledgement(&incident),
         surroundings: around
             .as_ref()
             .map(|(history, regions)| Surroundings { history, regions }),

@@ -54,6 +54,7 @@ async fn page(visit: Visit) -> Page {
     visit.render(&MeshView {
         page,
         detail: Some(&detail),
+        unused_channels: &super::setup::coverage::unused_channels(&visit),
         version: Some(&crate::control::upgrades::version()),
     })
 }

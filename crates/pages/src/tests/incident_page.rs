@@ -20,6 +20,7 @@ fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
         deploy: None,
     };
     IncidentView {
+        public_acknowledgement: None,
         ignorable: &Default::default(),
         ended_logins: &[],
         hidden_deliveries: None,

@@ -14,6 +14,7 @@ use api_types::incidents::{
     TimelineEntry, TimelineEvent,
 };
 use api_types::internal::NOTE_REVISION;
+use resource::StatusPageSpec;
 use verdict::Ms;
 
 use super::{MINUTE, View, ms, time};
@@ -179,6 +180,28 @@ fn is_about(entry: &TimelineEntry, monitor: &str) -> bool {
 
 fn is_revision(entry: &TimelineEntry) -> bool {
     entry.event == TimelineEvent::Note && entry.text.starts_with(NOTE_REVISION)
+}
+
+/// Returns whether a page can show an incident, and so its acknowledgement.
+#[must_use]
+pub fn may_show(page: &StatusPageSpec, incident: &Internal) -> bool {
+    let has_public_note = incident.timeline.iter().any(|entry| entry.public);
+    let is_about_service = incident.manual || incident.kind == IncidentKind::Availability;
+    if incident.drill || !(is_about_service || has_public_note) {
+        return false;
+    }
+
+    let own = BTreeSet::from_iter(
+        incident
+            .members
+            .iter()
+            .map(|member| member.monitor.as_str()),
+    );
+    let mut shown = page
+        .components
+        .iter()
+        .flat_map(|component| &component.monitors);
+    shown.any(|monitor| own.contains(monitor.as_str()))
 }
 
 /// Returns when a note of each public incident was last corrected or withdrawn.

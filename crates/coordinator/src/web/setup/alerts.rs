@@ -35,6 +35,14 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         .await?;
     // A key that cannot use the form can still read the lists.
     form.content.warnings = Vec::from_iter(coverage::warning(&visit).await?);
+    let unused = coverage::unused_channels(&visit);
+    if !unused.is_empty() {
+        form.content.warnings.push(format!(
+            "No route uses these channels, so they receive nothing: {}. Add a route for them.",
+            joined(&unused)
+        ));
+    }
+
     form.content.intro =
         "Channels are where alerts arrive, and routes decide which alerts go where.";
     form.content.links = vec![
@@ -48,7 +56,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
             "There is none, so an outage sends no alert.",
             channels
                 .iter()
-                .map(|it| item(&visit, "channels", it, channel))
+                .map(|channel| channel_item(&visit, channel, &unused))
                 .collect(),
         ),
         (
@@ -102,8 +110,17 @@ fn item<S>(
     )
 }
 
-fn channel(spec: &ChannelSpec) -> String {
-    Channel::from(spec).service().to_string()
+fn channel_item(visit: &Visit, channel: &Resource<ChannelSpec>, unused: &[String]) -> Item {
+    let service = |spec: &ChannelSpec| Channel::from(spec).service().to_string();
+    let (name, mut description, mut links) = item(visit, "channels", channel, service);
+
+    if unused.contains(&name) {
+        description.push_str(" · No route uses it, so it receives nothing");
+        if visit.has_scope(Scope::Admin) {
+            links.insert(0, (format!("/ui/routes/new?channel={name}"), "Route to"));
+        }
+    }
+    (name, description, links)
 }
 
 fn route(spec: &RouteSpec) -> String {

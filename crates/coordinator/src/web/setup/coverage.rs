@@ -1,9 +1,9 @@
-//! Finds the monitors whose outages reach no channel, now or after a change of the routes.
+//! Finds the monitors and channels that the routes leave out, now or after a change.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use notify::internal::Coverage;
+use notify::internal::{Coverage, is_channel_used};
 use resource::{ResourceSet, RouteSpec};
 use serde_json::json;
 
@@ -85,6 +85,37 @@ pub(in crate::web) async fn warning(visit: &Visit) -> Result<Option<String>, Fai
     Ok(warning)
 }
 
+/// Returns the channels that no route uses. The caller must have checked that the key may read channels.
+pub(in crate::web) fn unused_channels(visit: &Visit) -> Vec<String> {
+    let resources = visit.state().resources.snapshot();
+    let names = resources.channels.keys();
+    Vec::from_iter(
+        names
+            .filter(|name| !is_channel_used(&resources, name))
+            .cloned(),
+    )
+}
+
+/// Stores a route that matches every incident, under a name that is also free in `after`. Call this
+/// before the change, so that no monitor is ever without a route.
+pub(super) async fn add_catch_all(
+    form: &mut Form<'_>,
+    after: &ResourceSet,
+    channels: Vec<String>,
+) -> Result<(), Failure> {
+    let before = form.visit.state().resources.snapshot();
+    let name = std::iter::once("catch-all".to_owned())
+        .chain((2_u32..).map(|number| format!("catch-all-{number}")))
+        .find(|name| !before.routes.contains_key(name) && !after.routes.contains_key(name))
+        .unwrap_or_default();
+
+    let spec = json!(RouteSpec::new(channels));
+    super::put(form.visit, "routes", &name, spec, None).await?;
+    let note = format!("The route {name} was added.");
+    form.content.warnings.push(note);
+    Ok(())
+}
+
 /// Returns `true` if the routes may change to those in `after`. If monitors would lose their alerts,
 /// the form first offers two buttons with `labels`: one adds a catch-all route, and one does not.
 pub(super) async fn confirm(
@@ -105,23 +136,7 @@ pub(super) async fn confirm(
     }
     let wants_catch_all = action == "catch-all";
     if wants_catch_all && !channels.is_empty() {
-        let mut names = std::iter::once("catch-all".to_owned())
-            .chain((2_u32..).map(|n| format!("catch-all-{n}")));
-        let name = names
-            .find(|it| !before.routes.contains_key(it) && !after.routes.contains_key(it))
-            .unwrap_or_default();
-        // The catch-all is stored first, so that no monitor is ever without a route.
-        super::put(
-            form.visit,
-            "routes",
-            &name,
-            json!(RouteSpec::new(channels)),
-            None,
-        )
-        .await?;
-        form.content
-            .warnings
-            .push(format!("The route {name} was added."));
+        add_catch_all(form, &after, channels).await?;
         return Ok(true);
     }
     let picker = form.picker("catch_all", &Vec::from_iter(after.channels.into_keys()));

@@ -116,6 +116,7 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
         ),
         field("min_severity", "Send", Input::Select(severities), ""),
     ]);
+    declare_catch_all(form, channels);
     form.section("Monitors", "Without a selection, the route applies to all.");
     form.row([
         form.monitor_picker("monitors", "Only for these monitors", ""),
@@ -145,6 +146,24 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
     form.content.buttons = vec![("save", "Save route")];
 }
 
+/// Offers a catch-all with the first route, which ends the default of sending everything everywhere.
+fn declare_catch_all(form: &mut Form<'_>, channels: &[String]) {
+    if channels.is_empty() || !form.visit.state().resources.snapshot().routes.is_empty() {
+        return;
+    }
+
+    form.section(
+        "This is the first route",
+        "Until now, every channel has received every incident. A channel that is selected neither above nor here will receive nothing.",
+    );
+    form.row([field(
+        "keep",
+        "Keep sending every incident to",
+        form.picker("keep", channels),
+        "This adds a catch-all route.",
+    )]);
+}
+
 fn declare_reminders(form: &mut Form<'_>, channels: &[String]) {
     form.section(
         "Reminders and escalation",
@@ -170,10 +189,8 @@ fn declare_reminders(form: &mut Form<'_>, channels: &[String]) {
 
 async fn run(mut form: Form<'_>, name: &str, stored: &Value) -> Page {
     let list: StoredChannels = form.visit.api.get("/channels").await?;
-    declare(
-        &mut form,
-        &Vec::from_iter(list.channels.into_iter().map(|it| it.id)),
-    );
+    let channels = Vec::from_iter(list.channels.into_iter().map(|channel| channel.id));
+    declare(&mut form, &channels);
     let stale = form.check_unchanged(stored).err();
     if !form.visit.is_submission() || stale.is_some() {
         return form.show(stale).await;
@@ -219,9 +236,16 @@ async fn save(form: &mut Form<'_>, name: &str, stored: &Value) -> Result<bool, F
     let is_valid = spec.problems().is_empty()
         && name.parse::<model::MonitorId>().is_ok()
         && replaced.is_none() == stored.is_null();
-    if is_valid && !coverage::confirm(form, after, ["Save with a catch-all", "Save anyway"]).await?
-    {
-        return Ok(false);
+    let kept: Vec<String> = form.read_list("keep")?;
+    if is_valid {
+        let labels = ["Save with a catch-all", "Save anyway"];
+        if !kept.is_empty() {
+            coverage::add_catch_all(form, &after, kept).await?;
+            // If the route is rejected, the next attempt must not add a second catch-all.
+            form.values.0.retain(|(field, _)| field != "keep");
+        } else if !coverage::confirm(form, after, labels).await? {
+            return Ok(false);
+        }
     }
 
     let options = Options {

@@ -144,7 +144,15 @@ fn compact(form: &mut Form<'_>) -> usize {
 }
 
 fn declare(form: &mut Form<'_>, has_logo: bool, rows: usize) {
-    form.content.intro = "The page is public. It never shows the names or addresses of monitors.";
+    form.content.intro =
+        "Anybody can read a published page. It never shows the names or addresses of monitors.";
+    let pages = &form.visit.state().features.status_pages;
+    if !pages.has_listener() && form.get("domain").is_empty() {
+        form.content.warnings.push(format!(
+            "Without a domain, this page will be only a preview. To publish it, {HOW_TO_PUBLISH}."
+        ));
+    }
+
     form.row([field("title", "Title", Input::Text, "")]);
     declare_components(form, rows);
     form.section("Appearance", "An introduction, your website and a logo.")
