@@ -2,6 +2,7 @@
 
 mod history;
 mod recount;
+mod regional;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
