@@ -1,5 +1,7 @@
 //! The pipeline of the deploy guide, behind Traefik, with Prometheus and pools on the official SDK.
 
+mod traces;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
