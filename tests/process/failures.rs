@@ -52,7 +52,10 @@ async fn failing_server() -> Receiver {
         let body = match path {
             "/binary" => return (500, "", b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR".to_vec()),
             // With an even number of texts, probes of two requests could see only half of them.
-            "/varied" => format!("no {}", ["slots", "memory", "disk", "lock", "key"][count % 5]),
+            "/varied" => format!(
+                "no {}",
+                ["slots", "memory", "disk", "lock", "key"][count % 5]
+            ),
             _ => format!("no slots for {path} (request {count})\n{trace}"),
         };
         (500, "x-request-id: r-1\r\nset-cookie: a=b\r\n", body.into())
