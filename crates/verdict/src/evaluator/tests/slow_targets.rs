@@ -233,3 +233,29 @@ fn agent_that_cannot_connect_does_not_lift_the_limits() {
     assert!(world.serial.calls <= 2 * 5 * agents, "{:?}", world.serial);
     assert_eq!(world.outages(), [TOOL_OUTAGE]);
 }
+
+#[test]
+fn slowdown_outlasts_the_agents_that_stop_and_ends_when_the_last_one_is_fast() {
+    for agents in [2, 3] {
+        let mut world = World::every(MINUTE, agents, |index, now| match now / MINUTE {
+            ..30 => Behavior::Takes(100),
+            40.. if index > 0 => Behavior::Dead,
+            ..60 => Behavior::Takes(2000),
+            _ => Behavior::Takes(100),
+        });
+
+        world.run(40 * MINUTE);
+        let verdicts = world.verdicts().len();
+        assert_eq!(world.verdicts().last().unwrap().0, Verdict::Degraded);
+
+        world.run(60 * MINUTE);
+        let later = &world.verdicts()[verdicts..];
+        assert!(
+            later.iter().all(|(verdict, _)| *verdict != Verdict::Up),
+            "{agents}: {later:?}"
+        );
+
+        world.run(75 * MINUTE);
+        assert_eq!(world.verdicts().last().unwrap().0, Verdict::Up, "{agents}");
+    }
+}

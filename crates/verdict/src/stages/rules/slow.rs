@@ -60,11 +60,13 @@ pub(super) fn is_widespread(view: &View, voters: Set, slow: Set) -> bool {
         return false;
     }
 
-    // A new agent ends no slowdown, and prevents one only while it may just be fast.
+    // An agent that is new or has no vote ends no slowdown. A new one prevents a slowdown only while
+    // it may just be fast.
     let is_known = view.current.is_about_slow_target();
     let abstaining = view.set_of(|index| {
         let latency = &view.ballots[index].latency;
-        latency.knows_only_slowdown() || is_known && latency.usual_ms().is_none()
+        let cannot_tell = latency.usual_ms().is_none() || voters & (1 << index) == 0;
+        latency.knows_only_slowdown() || is_known && cannot_tell
     });
     is_most(view.witnesses, view.policy, [voters, slow], abstaining)
 }
@@ -154,5 +156,5 @@ pub(crate) fn has_eased(ballots: &Ballots, witnesses: &Witnesses, policy: &Polic
     let slow = voters & ballots.set_of(|index| ballots[index].latency.is_slow());
     let easing = voters & ballots.set_of(|index| ballots[index].latency.is_easing());
     let new = ballots.set_of(|index| ballots[index].latency.usual_ms().is_none());
-    easing != 0 && !is_most(witnesses, policy, [voters, slow & !easing], new)
+    easing != 0 && !is_most(witnesses, policy, [voters, slow & !easing], new | !voters)
 }
