@@ -55,7 +55,7 @@ async fn only_the_first_route_offers_a_catch_all_and_adds_none_unasked() {
     assert!(!second.contains("Keep sending"));
 
     coordinator.call("DELETE", "/api/v1/routes/docs", "").await;
-    let invalid = [critical, ("keep", "shop"), ("name", "no name")];
+    let invalid = [critical, ("catch_all", "shop"), ("name", "no name")];
     assert!(send(&browser, &page, &invalid).await.status >= 400);
     assert_eq!(routes().await, json!([]));
 
@@ -64,6 +64,18 @@ async fn only_the_first_route_offers_a_catch_all_and_adds_none_unasked() {
     assert_eq!(routes[0]["id"], "catch-all");
     assert_eq!(routes[0]["spec"]["channels"], json!(["shop"]));
     assert_eq!(routes[1]["spec"]["match"]["min_severity"], "critical");
+}
+
+#[tokio::test]
+async fn route_for_deploys_does_not_end_the_offer_of_one_catch_all() {
+    let (coordinator, browser, _) = start().await;
+    let deploys = json!({ "channels": ["shop"], "events": ["deploy"] });
+    api(&coordinator, "PUT", "routes/deploys", deploys).await;
+
+    let page = browser.page("/ui/routes/new?channel=docs").await;
+    let asked = send(&browser, &page, &[("monitors", "docs")]).await;
+    expect(&asked, 200, "Keep sending every incident to");
+    assert!(!asked.body.contains("Channels of the catch-all"));
 }
 
 #[tokio::test]

@@ -13,6 +13,8 @@ use crate::web::form::typed::joined;
 use crate::web::form::{Form, field};
 use crate::web::visit::Visit;
 
+/// The field that selects the channels of a catch-all route.
+pub(super) const CATCH_ALL: &str = "catch_all";
 /// Maximum number of monitors that a warning names.
 const MAX_NAMED: usize = 30;
 /// A pause can take this long to affect the warning. Other changes apply at once.
@@ -129,7 +131,7 @@ pub(super) async fn confirm(
     };
     let (action, channels) = (
         form.get("action"),
-        form.read_list::<Vec<String>>("catch_all")?,
+        form.read_list::<Vec<String>>(CATCH_ALL)?,
     );
     if action == "anyway" && form.get("uncovered") == lost {
         return Ok(true);
@@ -139,14 +141,15 @@ pub(super) async fn confirm(
         add_catch_all(form, &after, channels).await?;
         return Ok(true);
     }
-    let picker = form.picker("catch_all", &Vec::from_iter(after.channels.into_keys()));
-    let hint = "A catch-all route sends the incidents of every monitor, even if another route matches too.";
-    form.row([field(
-        "catch_all",
-        "Channels of the catch-all",
-        picker,
-        hint,
-    )]);
+
+    let mut fields = form.content.rows.iter().flatten();
+    if !fields.any(|field| field.name == CATCH_ALL) {
+        let picker = form.picker(CATCH_ALL, &Vec::from_iter(after.channels.into_keys()));
+        let intro = "It sends the incidents of every monitor, even if another route matches too.";
+        // The form's last section may be folded.
+        form.section("Catch-all route", intro);
+        form.row([field(CATCH_ALL, "Channels of the catch-all", picker, "")]);
+    }
     form.content.warnings.push(format!(
         "Nothing has changed yet. After this change, {lost}"
     ));

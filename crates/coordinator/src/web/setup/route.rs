@@ -11,6 +11,7 @@ use resource::internal::Options;
 use resource::{Escalation, IncidentKind, Repeat, Resource, RouteEvent, RouteSpec};
 use serde_json::{Value, json};
 
+use super::coverage::CATCH_ALL;
 use super::{ALERTS, coverage, open, spec_of};
 use crate::access::keys::Scope;
 use crate::web::client::encode;
@@ -148,18 +149,21 @@ fn declare(form: &mut Form<'_>, channels: &[String]) {
 
 /// Offers a catch-all with the first route, which ends the default of sending everything everywhere.
 fn declare_catch_all(form: &mut Form<'_>, channels: &[String]) {
-    if channels.is_empty() || !form.visit.state().resources.snapshot().routes.is_empty() {
+    let resources = form.visit.state().resources.snapshot();
+    let mut routes = resources.routes.values();
+    if channels.is_empty() || routes.any(|route| route.spec.events.contains(&RouteEvent::Incident))
+    {
         return;
     }
 
     form.section(
-        "This is the first route",
-        "Until now, every channel has received every incident. A channel that is selected neither above nor here will receive nothing.",
+        "Other channels",
+        "The first route for incidents ends the default of sending them to every channel. A channel that is selected neither above nor here will get none.",
     );
     form.row([field(
-        "keep",
+        CATCH_ALL,
         "Keep sending every incident to",
-        form.picker("keep", channels),
+        form.picker(CATCH_ALL, channels),
         "This adds a catch-all route.",
     )]);
 }
@@ -236,13 +240,13 @@ async fn save(form: &mut Form<'_>, name: &str, stored: &Value) -> Result<bool, F
     let is_valid = spec.problems().is_empty()
         && name.parse::<model::MonitorId>().is_ok()
         && replaced.is_none() == stored.is_null();
-    let kept: Vec<String> = form.read_list("keep")?;
+    let kept: Vec<String> = form.read_list(CATCH_ALL)?;
     if is_valid {
         let labels = ["Save with a catch-all", "Save anyway"];
-        if !kept.is_empty() {
+        if !kept.is_empty() && form.get("action") != "anyway" {
             coverage::add_catch_all(form, &after, kept).await?;
             // If the route is rejected, the next attempt must not add a second catch-all.
-            form.values.0.retain(|(field, _)| field != "keep");
+            form.values.0.retain(|(field, _)| field != CATCH_ALL);
         } else if !coverage::confirm(form, after, labels).await? {
             return Ok(false);
         }
