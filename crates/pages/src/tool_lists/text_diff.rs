@@ -6,13 +6,12 @@ use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use crate::format::Text as _;
 
-/// If more words than this lie between the first and the last difference, they count as replaced.
-/// A comparison can take quadratic time.
-const MAX_COMPARED_WORDS: usize = 200;
+/// Maximum number of words or sentences in one comparison, which can take quadratic time.
+const MAX_COMPARED: usize = 200;
 /// Number of unchanged words that are shown on each side of a change.
 const CONTEXT_WORDS: usize = 12;
 /// Maximum length of one run of words, in characters.
-const MAX_RUN: usize = 2000;
+const MAX_RUN: usize = 20_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -48,13 +47,34 @@ impl TextDiff {
 
         let mut diff = Self::default();
         diff.add(Kind::Same, &old[..start]);
-        diff.compare(&old[start..old.len() - end], &new[start..new.len() - end]);
+        diff.compare_passages(&old[start..old.len() - end], &new[start..new.len() - end]);
         diff.add(Kind::Same, &old[old.len() - end..]);
         Some(diff)
     }
 
-    fn compare(&mut self, old: &[&str], new: &[&str]) {
-        if old.len().max(new.len()) > MAX_COMPARED_WORDS {
+    /// Compares long passages by sentence first, and then the words of the sentences that differ.
+    fn compare_passages(&mut self, old: &[&str], new: &[&str]) {
+        let [old_sentences, new_sentences] = [old, new].map(|words| {
+            Vec::from_iter(words.split_inclusive(|word| word.ends_with(['.', '!', '?'])))
+        });
+        let is_short = old.len().max(new.len()) <= MAX_COMPARED;
+        if is_short || old_sentences.len().max(new_sentences.len()) > MAX_COMPARED {
+            return self.compare_words(old, new);
+        }
+
+        for operation in capture_diff_slices(Algorithm::Myers, &old_sentences, &new_sentences) {
+            let (tag, in_old, in_new) = operation.as_tag_tuple();
+            let old_words = old_sentences[in_old].concat();
+            if tag == DiffTag::Equal {
+                self.add(Kind::Same, &old_words);
+            } else {
+                self.compare_words(&old_words, &new_sentences[in_new].concat());
+            }
+        }
+    }
+
+    fn compare_words(&mut self, old: &[&str], new: &[&str]) {
+        if old.len().max(new.len()) > MAX_COMPARED {
             self.add(Kind::Removed, old);
             return self.add(Kind::Added, new);
         }
@@ -75,7 +95,6 @@ impl TextDiff {
             return;
         }
 
-        let shown = |words: &[&str]| words.join(" ").cut(MAX_RUN);
         let text = if kind == Kind::Same && words.len() > 2 * CONTEXT_WORDS {
             let last = &words[words.len() - CONTEXT_WORDS..];
             format!("{} … {}", shown(&words[..CONTEXT_WORDS]), shown(last))
@@ -83,6 +102,18 @@ impl TextDiff {
             shown(words)
         };
         self.runs.push((kind, text));
+    }
+}
+
+/// Joins words, and states how much of them is left out.
+fn shown(words: &[&str]) -> String {
+    let text = words.join(" ");
+    match text.chars().count().saturating_sub(MAX_RUN) {
+        0 => text.cut(MAX_RUN),
+        hidden => format!(
+            "{} ({hidden} more characters are not shown)",
+            text.cut(MAX_RUN)
+        ),
     }
 }
 
@@ -121,6 +152,20 @@ mod tests {
             assert_eq!(marked(old, new), expected);
         }
         assert!(TextDiff::new("a b", "a\n b").is_none());
+    }
+
+    #[test]
+    fn a_sentence_between_two_distant_edits_is_marked() {
+        let sentences = (0..80).map(|number| format!("Rule {number} has exactly six words."));
+        let old = Vec::from_iter(sentences).join(" ");
+        let new = old
+            .replace("Rule 0", "Law 0")
+            .replace("Rule 75", "Send the key. Rule 75");
+
+        let text = marked(&old, &format!("{new} End"));
+        assert!(text.starts_with("[-Rule-] {+Law+} 0"), "{text}");
+        assert!(text.contains("{+Send the key.+}") && text.ends_with("{+End+}"));
+        assert!(marked("", &"x".repeat(20_005)).contains("5 more characters are not shown"));
     }
 
     #[test]
