@@ -55,7 +55,7 @@ impl ManualIndex {
     /// Returns the best sections first.
     #[must_use]
     pub fn search(&self, query: &str) -> Vec<Hit<'_>> {
-        let wanted = BTreeSet::from_iter(terms(query).take(MAX_TERMS));
+        let wanted = self.query_terms(query);
 
         let mut matches = BTreeMap::<usize, (f64, f64)>::new();
         for found in wanted.iter().filter_map(|term| self.weights.get(term)) {
@@ -82,6 +82,20 @@ impl ManualIndex {
                 excerpt: excerpt(&section.text, &wanted),
             }
         }))
+    }
+
+    /// Returns the terms of a query. The parts of a known name such as `tls_timeout` are left out.
+    fn query_terms(&self, query: &str) -> BTreeSet<String> {
+        let words = query.split_whitespace().flat_map(|word| {
+            let is_name = |term: &String| term.contains('_') && self.weights.contains_key(term);
+            let names = Vec::from_iter(terms(word).filter(is_name));
+            if names.is_empty() {
+                terms(word).collect()
+            } else {
+                names
+            }
+        });
+        words.take(MAX_TERMS).collect()
     }
 }
 
@@ -185,6 +199,16 @@ mod tests {
             let url = &index.search(query)[0].section.url;
             assert!(url.contains(expected), "{query}: {url}");
         }
+
+        let hits = index.search("tls_timeout");
+        assert!(
+            hits.iter()
+                .all(|hit| hit.section.text.contains("tls_timeout"))
+        );
+        assert!(
+            hits.iter()
+                .any(|hit| hit.section.url.contains("failure-reasons.md"))
+        );
 
         for path in files.keys() {
             let start = format!("/ui/manual/{path}#");
