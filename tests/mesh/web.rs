@@ -278,3 +278,9 @@ async fn audited(coordinator: &Coordinator, actor: &str) -> Vec<String> {
     calls.sort();
     calls
 }
+
+/// Returns the first heading below a page's title.
+fn headline(page: &str) -> &str {
+    let (_, rest) = page.split_once("<h2>").unwrap();
+    rest.split_once("</h2>").unwrap().0
+}

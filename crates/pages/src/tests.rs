@@ -2,6 +2,7 @@
 //!
 //! To look at them, set `PARALLAX_PAGES_DIR`, run the tests and serve that directory over HTTP.
 
+mod headline;
 mod incident_page;
 pub(crate) mod sample;
 mod site;

@@ -68,6 +68,13 @@ fn seconds(time: &Value) -> i64 {
     time.as_second()
 }
 
+fn assert_page_leads_with_a_finding(page: &str) {
+    assert!(!page.contains("Show the paths"), "no agent has a trace");
+    let headline = super::headline(page);
+    assert!(headline.contains(" from region "), "{headline}");
+    assert!(!headline.contains("Degraded") && !page.contains("<b>A harmless note"));
+}
+
 /// Returns one field of each finding in a status.
 fn column(status: &Value, pointer: &str) -> Value {
     let findings = status["network_findings"].as_array().unwrap().iter();
@@ -180,16 +187,7 @@ async fn api_mcp_metrics_cli_and_page_agree_on_two_findings() {
     assert_eq!(printed["network_findings"], status["network_findings"]);
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
     let page = browser.page("/ui/monitors/docs").await;
-    assert!(!page.contains("Show the paths"), "no agent has a trace");
-    let headline = page
-        .split("<h2>")
-        .nth(1)
-        .unwrap()
-        .split('<')
-        .next()
-        .unwrap();
-    assert!(headline.contains(" from region "), "{headline}");
-    assert!(!headline.contains("Degraded") && !page.contains("<b>A harmless note"));
+    assert_page_leads_with_a_finding(&page);
     for text in [
         page.to_lowercase(),
         print_status(&coordinator, &["docs"]).await,

@@ -50,13 +50,7 @@ async fn assert_regions_are_slow(coordinator: &Coordinator) {
     let browser = Browser::log_in(coordinator, &coordinator.key).await;
     let page = browser.page("/ui/monitors/docs").await;
     assert!(page.contains("900 ms, usually 125 ms"), "{page}");
-    let headline = page
-        .split("<h2>")
-        .nth(1)
-        .unwrap()
-        .split("</h2>")
-        .next()
-        .unwrap();
+    let headline = super::headline(&page);
     assert!(headline.contains("900 ms, usually 125 ms"), "{headline}");
     let overview = browser.page("/ui").await;
     assert!(overview.contains("usually 125 ms"), "{overview}");

@@ -96,6 +96,10 @@ impl MonitorView<'_> {
     /// Returns a row for each region with a recent probe, by name. If there are more than
     /// [`MAX_BARS`], the worst come first.
     pub(super) fn comparison(&self) -> Vec<Row<'_>> {
+        if self.status.paused {
+            return Vec::new();
+        }
+
         let mut regions = BTreeMap::<&str, Row<'_>>::new();
         for probe in self.latest_probes() {
             let row = self.row(probe);

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{Incident, IncidentMember};
+use api_types::internal::FailingShare;
 use api_types::recipients::Recipients;
 use api_types::{FieldError, Lenient};
+use model::internal::failure;
 use model::verdict::Flag;
-use model::{Outcome, Step};
+use model::{Outcome, Reason, Step};
 
 use super::{MonitorView, Tab};
 use crate::format::{Moment as _, Number as _, Text as _};
@@ -23,28 +25,62 @@ pub(super) fn split_answer(why: &str) -> (&str, &str) {
         .map_or((why, ""), |(end, _)| (&why[..end], &why[end + 2..]))
 }
 
+/// What an agent's latest probe shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Symptom {
+    Failure(Reason),
+    Check,
+    Slow,
+}
+
+fn describe_share(share: &FailingShare) -> ShownError {
+    let phrase = match share.reason.known() {
+        Some(reason) => failure(*reason, share.http_status, share.step.known().copied()),
+        None => share.reason.to_string(),
+    };
+    let (failures, probes) = (share.failures, share.probes);
+    ShownError::new(&format!("{phrase} in {failures} of {probes} probes"), "")
+}
+
 impl MonitorView<'_> {
     /// Returns the problem that explains the verdict, and the other problems that agents see now.
     pub(super) fn faults(&self) -> (Option<ShownError>, Vec<ShownError>) {
         let mut faults = self.errors();
-        let is_about_slowness = self.status.reason.as_deref() == Some("latency");
-        let slowdown = self.slowdown().filter(|_| !self.detail.is_ignored);
-        let has_cause = if is_about_slowness {
-            slowdown.is_some()
-        } else {
-            !faults.is_empty()
-        };
-        if let Some(slowdown) = slowdown {
-            faults.insert(if is_about_slowness { 0 } else { faults.len() }, slowdown);
+        if !self.detail.is_ignored {
+            faults.extend(self.slowdown().map(|error| (Symptom::Slow, error)));
         }
 
         let is_faulty = self.detail.tone() <= Tone::Degraded && !self.detail.is_recovering;
-        let lead = match (is_faulty, has_cause) {
-            (true, true) => Some(faults.remove(0)),
-            (true, false) => self.network_fault(),
-            (false, _) => None,
+        let lead = if is_faulty {
+            self.take_cause(&mut faults)
+        } else {
+            None
         };
-        (lead, faults)
+        (lead, faults.into_iter().map(|(_, error)| error).collect())
+    }
+
+    /// Returns what the verdict is about. The latest probes can also have unrelated problems.
+    fn take_cause(&self, faults: &mut Vec<(Symptom, ShownError)>) -> Option<ShownError> {
+        if let Some(share) = &self.detail.failing_share {
+            return Some(describe_share(share));
+        }
+        if self.status.scope.as_deref() == Some("contract") {
+            return Some(ShownError::new("The tool list has changed", ""));
+        }
+
+        let symptom = match self.status.reason.as_deref()? {
+            "latency" => Some(Symptom::Slow),
+            "checks" => Some(Symptom::Check),
+            code => code.parse().ok().map(Symptom::Failure),
+        };
+        let mut position = faults.iter().position(|(own, _)| Some(*own) == symptom);
+        // The error of an outage can change while its verdict stays.
+        if position.is_none() && self.detail.tone() == Tone::Down {
+            position = faults.iter().position(|(own, _)| *own != Symptom::Slow);
+        }
+
+        let cause = position.map(|position| faults.remove(position).1);
+        cause.or_else(|| self.network_fault())
     }
 
     /// Returns the title of the network finding that the verdict is about.
@@ -86,8 +122,8 @@ impl MonitorView<'_> {
     }
 
     /// Returns the errors that agents see now. The worst and most widespread come first.
-    fn errors(&self) -> Vec<ShownError> {
-        let mut errors = BTreeMap::<(Tone, ShownError), BTreeSet<&str>>::new();
+    fn errors(&self) -> Vec<(Symptom, ShownError)> {
+        let mut errors = BTreeMap::<(Tone, Symptom, ShownError), BTreeSet<&str>>::new();
         let mut opening_errors = BTreeMap::new();
         for region in &self.status.regions {
             for probe in &region.agents {
@@ -121,17 +157,28 @@ impl MonitorView<'_> {
                     let kind = (failed.reason, failed.http_status, words);
                     error = opening_errors.entry(kind).or_insert(error).clone();
                 }
-                let key = (probe.outcome.tone(), error);
+                let symptom =
+                    failed.map_or(Symptom::Check, |failed| Symptom::Failure(failed.reason));
+                let key = (probe.outcome.tone(), symptom, error);
                 errors.entry(key).or_default().insert(&region.region);
             }
         }
         let mut errors = Vec::from_iter(errors);
-        errors.sort_by_key(|((tone, _), regions)| (*tone, std::cmp::Reverse(regions.len())));
+        errors.sort_by_key(|((tone, ..), regions)| (*tone, std::cmp::Reverse(regions.len())));
         errors
             .into_iter()
             .take(MAX_ERRORS)
-            .map(|((_, error), regions)| self.placed(error, regions))
+            .map(|((_, symptom, error), regions)| (symptom, self.placed(error, regions)))
             .collect()
+    }
+
+    pub(super) fn has_failing_call(&self) -> bool {
+        let mut failed = self
+            .detail
+            .failed_probes
+            .values()
+            .filter_map(Lenient::known);
+        failed.any(|probe| probe.step == Step::ToolsCall)
     }
 
     /// Returns the verdict with its duration and place.
