@@ -1,14 +1,20 @@
 //! Causes the current faults: an outage after a deploy, a regional fault, a slowdown and contract
 //! drift. It also starts a gate that stays undecided.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use support::process::Daemon;
 use support::processes::wall_ms;
 use testbed::proxy::Fault;
+use tokio::time::{Instant, sleep_until};
 
 use crate::company::{self, AGENTS, DEPLOYS, SERVERS, SLOS, SLOW_SERVER};
 use crate::network::Network;
 use crate::site::Site;
+
+/// After this time, each agent has the four probes that give a monitor its usual latency.
+const LEARNING_TIME: Duration = Duration::from_secs(270);
 
 /// The running agents, and the IDs of the records that the faults produced.
 pub(crate) struct Present {
@@ -25,6 +31,7 @@ impl Present {
     pub(crate) async fn start(site: &mut Site, network: &Network) -> Self {
         site.start(None).await;
         let agents = network.start_agents(site).await;
+        let started = Instant::now();
         println!("waiting for the rollups, the SLOs and the first probes");
         until_healthy(site).await;
 
@@ -47,10 +54,6 @@ impl Present {
         let regional = site.until_incident("search").await;
         site.until("monitors/search/status", |it| it["scope"] == "region:ap")
             .await;
-        site.until("monitors/crm/status", |status| {
-            status["reason"] == "latency"
-        })
-        .await;
         site.until("monitors/tickets/contract", |it| it["drift"].is_object())
             .await;
         site.until(&format!("gates/{failed_gate}"), |it| {
@@ -76,6 +79,8 @@ impl Present {
         }
         let path = "incidents?monitor=tickets&kind=contract&state=open";
         let changes = site.until(path, |it| it["incidents"][0].is_object()).await;
+
+        sleep_until(started + LEARNING_TIME).await;
         Self {
             _agents: agents,
             outage,
