@@ -239,8 +239,8 @@ fn slowdown_outlasts_the_agents_that_stop_and_ends_when_the_last_one_is_fast() {
     for agents in [2, 3] {
         let mut world = World::every(MINUTE, agents, |index, now| match now / MINUTE {
             ..30 => Behavior::Takes(100),
-            40.. if index > 0 => Behavior::Dead,
-            ..60 => Behavior::Takes(2000),
+            minute if minute >= 40 && index > 0 => Behavior::Dead,
+            30..60 => Behavior::Takes(2000),
             _ => Behavior::Takes(100),
         });
 
