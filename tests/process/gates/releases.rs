@@ -25,14 +25,19 @@ async fn mesh() -> (Rig, [Daemon; 2]) {
     (rig, agents)
 }
 
-/// Starts a server, and registers a monitor whose gates need only a few probes.
+/// Starts a server, and registers its monitor.
 async fn target(rig: &Rig, name: &str) -> Server {
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    register(rig, name, &server).await;
+    server
+}
+
+/// Registers a monitor whose gates need only a few probes.
+async fn register(rig: &Rig, name: &str, server: &Server) {
     let shares = json!({ "acceptable": 0.01, "limit": 0.3 });
     let gate = json!({ "interval": "1s", "warmup": "1s", "for": "3s", "timeout": "1m", "error_rate": shares });
     let spec = json!({ "url": server.url(), "gate": gate });
     rig.put_at(&format!("monitors/{name}"), spec).await;
-    server
 }
 
 /// Starts a webhook that receives the gate events of one monitor.
@@ -123,12 +128,11 @@ async fn promotion_of_mixed_traffic_is_not_repeated(rig: &Rig, api: &Api) {
 }
 
 async fn removed_tool_rolls_back_until_it_is_approved(rig: &Rig, api: &Api) {
-    let server = target(rig, "tools").await;
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
     let tool = |name: &str| json!({ "name": name, "inputSchema": { "type": "object" } });
     server.script(|script| script.tools = Some(vec![tool("search"), tool("fetch")]));
+    register(rig, "tools", &server).await;
     deploy(api, "tools --version 1", 0).await;
-    // An agent may have pinned the server's first list.
-    parallax(api, "contract approve tools").await;
 
     expect(api, "deploy create tools --version 2", 0).await;
     server.script(|script| script.tools = Some(vec![tool("search")]));
