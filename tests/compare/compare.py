@@ -18,6 +18,7 @@ from report import print_report
 from result import Result
 from stories import TOPICS
 from story import Story
+from waves import plan_waves
 
 # `play.py` is the first process of its PID namespace, so everything that it starts ends with it.
 ISOLATE = "setpriv --pdeathsig KILL unshare --net --mount --pid --fork --mount-proc --kill-child"
@@ -72,13 +73,12 @@ def start(binaries: Path, directory: Path, stories: Sequence[Story]) -> subproce
     )
 
 
-def play(builds: Mapping[str, Path], stories: Sequence[Story], logs: Path | None) -> dict[str, dict[str, Result]]:
+def play_wave(builds: Mapping[str, Path], stories: Sequence[Story], directory: Path) -> dict[str, dict[str, Result]]:
     """Returns each build's results by story."""
     players = {}
     try:
         for build, binaries in builds.items():
-            # Each build has its own /run in memory.
-            players[build] = start(binaries, (logs or Path("/run")) / build, stories)
+            players[build] = start(binaries, directory / build, stories)
 
         results = {}
         for build, player in players.items():
@@ -93,6 +93,20 @@ def play(builds: Mapping[str, Path], stories: Sequence[Story], logs: Path | None
             player.wait()
 
 
+def play(builds: Mapping[str, Path], stories: Sequence[Story], logs: Path | None) -> dict[str, dict[str, Result]]:
+    """Returns each build's results by story."""
+    waves = plan_waves(stories)
+    results: dict[str, dict[str, Result]] = {build: {} for build in builds}
+    # Each build has its own /run in memory.
+    directory = logs or Path("/run")
+
+    for number, wave in enumerate(waves, 1):
+        print(f"Wave {number} of {len(waves)}, stories: {len(wave)}", file=sys.stderr)
+        for build, by_story in play_wave(builds, wave, directory / f"wave-{number}").items():
+            results[build] |= by_story
+    return results
+
+
 def main() -> int:
     arguments = parse_arguments()
     builds = {"release": arguments.release} if arguments.release else {}
@@ -100,7 +114,7 @@ def main() -> int:
     stories = select(arguments.filter)
     check_requirements(builds, arguments.logs)
 
-    print(f"Stories to play: {len(stories)}. This takes up to 12 minutes, or 19 with slowness.", file=sys.stderr)
+    print("A wave takes up to 12 minutes, or 19 with the topic slowness.", file=sys.stderr)
     results = play(builds, stories, arguments.logs)
     print_report(stories, results, arguments.verbose)
 

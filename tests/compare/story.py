@@ -41,4 +41,6 @@ class Story:
     has_pagerduty: bool = False
     # The second by which the story has ended, if that is later than `scene.END`.
     end: int = 0
+    # The share of a wave that the story needs, as a multiple of an ordinary story's.
+    load: int = 1
     variation: Variation = field(default_factory=Variation)

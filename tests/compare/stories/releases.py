@@ -251,6 +251,7 @@ def story(name: str, description: str, play: Play, era: str = "modern", ignore_t
         agents=AGENTS,
         new_server=lambda: Server(pools=[(release("1.0"), 1)]),
         monitor=settings | {"ignore_tools": list(ignore_tools)},
+        load=10,
     )
 
 

@@ -222,6 +222,8 @@ def story(name: str, description: str, play: Play, interval: str = "10s") -> Sto
         new_server=new_server,
         monitor={"interval": interval, "era": "modern", "calls": [{"name": "search"}, {"name": "fetch"}]},
         end=END,
+        # Other stories would disturb the latencies, so these fill a wave.
+        load=8,
         variation=Variation(messages=1),
     )
 
