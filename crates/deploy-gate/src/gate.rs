@@ -303,14 +303,15 @@ impl Gate {
     /// Promotes if nothing is missing, and gives up if waiting cannot help.
     fn conclude(&mut self, now: Ms) {
         let missing = self.missing();
+        let is_complete_at = |deadline| self.late_agents(deadline).is_empty();
         if missing.is_empty() {
             self.decide(Decision::Promote, self.promotion_reason(), now);
             self.armed_until = self
                 .spec
                 .armed_for
                 .map(|period| now + ms(period.duration()));
-        } else if (now >= self.timeout_at() && self.late_agents(self.timeout_at()).is_empty())
-            || !self.could_have_witnesses()
+        } else if (now >= self.timeout_at() && is_complete_at(self.timeout_at()))
+            || (!self.could_have_witnesses() && is_complete_at(self.observe_until()))
             || (self.upgrade_advice.is_some() && missing.len() == 1)
             || self.conditions.iter().any(External::has_failed_for_good)
         {

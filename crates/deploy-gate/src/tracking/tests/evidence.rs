@@ -307,6 +307,25 @@ fn one_agent_does_not_decide_for_a_larger_fleet() {
     }
 }
 
+#[test]
+fn gate_waits_90_s_for_an_agent_that_was_disconnected_at_its_start() {
+    let start_without_one = |until| {
+        let mut run = Run::new(observation(PAIR), json!({ "for": "45s" }));
+        run.seen.agents[1].is_connected = false;
+        let gate = run.run(ONE, 0..until, |_, _| Outcome::Ok);
+        assert_eq!(gate.decision, Pending, "{}", gate.why);
+        run
+    };
+
+    let mut run = start_without_one(60);
+    run.seen.agents[1].is_connected = true;
+    assert_eq!(run.run(PAIR, 60..200, |_, _| Outcome::Ok).decision, Promote);
+
+    let mut run = start_without_one(135);
+    let gate = run.run(ONE, 135..137, |_, _| Outcome::Ok);
+    assert_eq!(gate.decision, Inconclusive);
+}
+
 /// ln 20 / ln(0.99 / 0.95) is 72.6.
 #[test]
 fn gate_explains_a_delay_from_the_start_and_what_its_failures_mean() {
