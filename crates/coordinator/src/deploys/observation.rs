@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api_types::failures::IncidentFailure;
 use assessment::internal::is_serving;
+use contract::internal::breaking_since;
 use deploy_gate::internal::{AgentState, History, Interruption, Observation, Watch};
 use model::verdict::{Fault, Verdict};
 use model::{Monitor, MonitorId, Outcome};
@@ -143,6 +144,7 @@ impl Deploys {
         seen.failure =
             latest.map(|example| (example.last_seen(), failure_sentence(&example.failure)));
         if let Some(contract) = &detail.contract {
+            seen.is_contract_broken = breaking_since(contract).is_some();
             seen.breaking_change = self.breaking_change(&progress.watch, contract).await?;
         }
         Ok(seen)

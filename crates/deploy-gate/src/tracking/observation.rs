@@ -74,6 +74,8 @@ pub struct Observation {
     /// The breaking change of the tool list, unless the monitor ignores it or
     /// [the accepted list](super::Watch::accepted_tool_list) has it too.
     pub breaking_change: Option<BreakingChange>,
+    /// Whether the tool list has any breaking change, even an ignored or accepted one.
+    pub is_contract_broken: bool,
     /// The latest failure of a probe, with its start.
     pub failure: Option<(Ms, String)>,
     /// Whether the agents check the monitor's widgets.

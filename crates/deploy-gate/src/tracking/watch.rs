@@ -42,7 +42,8 @@ pub struct Watch {
     pub deployed_ms: Ms,
     /// The p95 of each agent in the baseline. `None` until it has been read.
     baseline: Option<BTreeMap<String, Duration>>,
-    /// Whether the gate has seen the contract without a breaking change.
+    /// Whether the gate has seen the contract without any breaking change. Releases up to 0.9.0 then
+    /// blame the deploy for every such change, so an accepted one must not set this.
     was_compatible: bool,
     #[serde(default)]
     tally: Tally,

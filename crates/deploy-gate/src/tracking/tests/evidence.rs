@@ -16,7 +16,9 @@ use serde_json::{Value, json};
 
 use crate::Ms;
 use crate::tracking::baseline::{Samples, Usual};
-use crate::tracking::{AgentState, Baseline, History, Observation, PastProbe, Watch};
+use crate::tracking::{
+    AgentState, Baseline, BreakingChange, History, Observation, PastProbe, Watch,
+};
 
 /// Agents are named `REGION/PROVIDER/NUMBER`.
 pub(super) const PAIR: &[&str] = &["eu/a/1", "us/b/1"];
@@ -324,6 +326,29 @@ fn gate_waits_90_s_for_an_agent_that_was_disconnected_at_its_start() {
     let mut run = start_without_one(135);
     let gate = run.run(ONE, 135..137, |_, _| Outcome::Ok);
     assert_eq!(gate.decision, Inconclusive);
+}
+
+/// 0.9.0 reads `was_compatible` as proof that every breaking change is newer than the deploy.
+#[test]
+fn accepted_breaking_change_is_stored_as_older_releases_expect() {
+    for is_broken in [false, true] {
+        let mut run = Run::lenient(PAIR);
+        run.watch.deployed_ms = 1;
+        run.seen.is_contract_broken = is_broken;
+        run.run(PAIR, 0..5, |_, _| Outcome::Ok);
+        let stored = serde_json::to_value(&run.watch).unwrap();
+        assert_eq!(stored["was_compatible"], !is_broken);
+
+        // A further change has the start of the accepted one.
+        run.restart(5);
+        run.seen.is_contract_broken = true;
+        run.seen.breaking_change = Some(BreakingChange {
+            since: 0,
+            is_new: true,
+            tools: Vec::new(),
+        });
+        assert_eq!(run.run(PAIR, 5..10, |_, _| Outcome::Ok).decision, Rollback);
+    }
 }
 
 /// ln 20 / ln(0.99 / 0.95) is 72.6.

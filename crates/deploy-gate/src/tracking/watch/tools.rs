@@ -21,6 +21,8 @@ pub(super) struct Tools {
     pub(super) replaced_lists: BTreeSet<String>,
     /// Whether the breaking change is older than the deploy, which may be its fix.
     is_inherited: bool,
+    /// Whether the gate has seen the tools without a change that counts, so that any such change is new.
+    were_acceptable: bool,
     /// When the gate last saw the breaking change.
     seen_at: Option<Ms>,
     /// The agents whose latest success had an undecided difference between the eras.
@@ -57,9 +59,11 @@ impl Watch {
         let accepted = self.tools.accepted.as_ref();
         let accepted_until = accepted.map_or(self.deployed_ms, |accepted| accepted.until);
 
+        self.was_compatible |= !seen.is_contract_broken && change.is_none();
+        self.tools.were_acceptable |= self.was_compatible || change.is_none();
         match change {
-            None => self.was_compatible = true,
-            Some(change) if !self.was_compatible && change.since < accepted_until => {}
+            None => {}
+            Some(change) if !self.tools.were_acceptable && change.since < accepted_until => {}
             Some(change) => {
                 self.tools.is_inherited |= change.since < self.deployed_ms;
                 self.tools.seen_at = Some(now);
