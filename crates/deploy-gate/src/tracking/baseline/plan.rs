@@ -69,6 +69,8 @@ pub(super) struct Plan {
     pub(super) periods: Vec<Period>,
     /// The release that the gate's own withdraws, if it was accepted until then.
     pub(super) withdrawn: Option<Period>,
+    /// The latest release whose gate was inconclusive. It supplies the latency if no accepted one can.
+    pub(super) undecided: Option<Period>,
     pub(super) deployed: Ms,
     /// When the first attempt of the gate's release began.
     pub(super) own_start: Ms,
@@ -119,6 +121,7 @@ impl Plan {
         Self {
             periods,
             withdrawn: planner.period_before_return(),
+            undecided: planner.undecided_period(),
             deployed: watch.deployed_ms,
             own_start: own_tenure.start().min(watch.deployed_ms),
             earlier_names: earlier
@@ -169,6 +172,18 @@ impl Planner<'_> {
                 && (self.tenures.is_approved(*previous) || self.tenures.has_served_a_day(*previous))
         })?;
         self.period(previous, self.spans(previous, self.deployed, |_| true))
+    }
+
+    fn undecided_period(&self) -> Option<Period> {
+        let own = self.tenures.0.len() - 1;
+        let is_undecided = |index: &usize| {
+            let gate = self.tenures.0[*index].latest_gate();
+            !self.withdrawn[*index]
+                && gate.is_some_and(|gate| gate.decision == Decision::Inconclusive)
+        };
+
+        let mut undecided = (0..own).rev().filter(is_undecided);
+        undecided.find_map(|index| self.period(index, self.spans(index, self.deployed, |_| true)))
     }
 
     fn period(&self, index: usize, spans: Vec<Range<Ms>>) -> Option<Period> {

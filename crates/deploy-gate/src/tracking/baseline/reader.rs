@@ -26,6 +26,8 @@ enum Stage {
     Start,
     /// The period with this index.
     Period(usize),
+    /// The release whose gate was inconclusive.
+    Undecided,
     /// The release that a rollback withdraws.
     Withdrawn,
     /// The time from the end of the baseline, which is this, to the deploy.
@@ -45,6 +47,7 @@ pub struct BaselineReader {
     found: Vec<(Period, Samples)>,
     /// The first period that shows the accepted tools. It need not have probes.
     tools: Option<AcceptedTools>,
+    undecided: Option<(Period, Samples)>,
     withdrawn: Option<(Period, Samples)>,
     replaced: Option<Replaced>,
     replaced_lists: BTreeSet<String>,
@@ -75,6 +78,7 @@ impl BaselineReader {
             reading: Samples::default(),
             found: Vec::new(),
             tools: None,
+            undecided: None,
             withdrawn: None,
             replaced: None,
             replaced_lists: BTreeSet::new(),
@@ -107,8 +111,12 @@ impl BaselineReader {
                     self.period_or_gap(index + 1)
                 }
             }
+            Stage::Undecided => {
+                self.undecided = with_own_probes(self.plan.undecided.take(), samples);
+                self.withdrawn_or_gap()
+            }
             Stage::Withdrawn => {
-                self.add_withdrawn(samples);
+                self.withdrawn = with_own_probes(self.plan.withdrawn.take(), samples);
                 self.gap()
             }
             Stage::Gap(from) => {
@@ -120,6 +128,7 @@ impl BaselineReader {
 
         let (start, end) = match self.stage {
             Stage::Period(index) => self.plan.periods[index].limits(),
+            Stage::Undecided => self.plan.undecided.as_ref()?.limits(),
             Stage::Withdrawn => self.plan.withdrawn.as_ref()?.limits(),
             Stage::Gap(from) => (from, self.plan.deployed),
             Stage::Start | Stage::Done => return None,
@@ -149,6 +158,16 @@ impl BaselineReader {
             }
         }
 
+        // Nothing was found wrong with that release, and latency would otherwise go untested.
+        if let Some((_, undecided)) = &self.undecided
+            && usual.p95s.is_empty()
+        {
+            usual.p95s = Usual::of(&Vec::from_iter([undecided].into_iter().chain(periods()))).p95s;
+            if !usual.p95s.is_empty() {
+                source = self.undecided.as_ref();
+            }
+        }
+
         Baseline {
             usual,
             origin: source.and_then(|(period, samples)| origin(period, samples)),
@@ -162,6 +181,8 @@ impl BaselineReader {
     fn period_or_gap(&self, index: usize) -> Stage {
         if index < self.plan.periods.len() {
             Stage::Period(index)
+        } else if self.plan.undecided.is_some() {
+            Stage::Undecided
         } else {
             self.withdrawn_or_gap()
         }
@@ -214,15 +235,6 @@ impl BaselineReader {
         counts.into_values().all(has_enough)
     }
 
-    fn add_withdrawn(&mut self, mut samples: Samples) {
-        if let Some(period) = self.plan.withdrawn.take() {
-            samples.keep_spans(&period.spans, period.end);
-            samples.keep_own_version(&period);
-            samples.keep_last_hours();
-            self.withdrawn = Some((period, samples));
-        }
-    }
-
     /// Finds out what has answered since the baseline.
     fn add_gap(&mut self, from: Ms, mut samples: Samples) {
         let deployed = self.plan.deployed;
@@ -248,6 +260,15 @@ impl BaselineReader {
         let accepted = self.found.first().map(|(_, accepted)| accepted);
         self.replaced = Replaced::find(&self.plan, from, accepted, samples);
     }
+}
+
+/// Returns a period with the last hours of its own release's probes.
+fn with_own_probes(period: Option<Period>, mut samples: Samples) -> Option<(Period, Samples)> {
+    let period = period?;
+    samples.keep_spans(&period.spans, period.end);
+    samples.keep_own_version(&period);
+    samples.keep_last_hours();
+    Some((period, samples))
 }
 
 fn origin(period: &Period, samples: &Samples) -> Option<GateBaseline> {

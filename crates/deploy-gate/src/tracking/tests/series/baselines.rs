@@ -227,6 +227,32 @@ fn short_releases_add_up_to_a_baseline_and_a_first_deploy_has_none() {
 }
 
 #[test]
+fn inconclusive_release_supplies_the_latency_if_no_accepted_one_can() {
+    for (next, expected) in [(Slow, Rollback), (Fast, Promote), (Refusing, Inconclusive)] {
+        let mut story = Story::new();
+        story.probes.clear();
+        assert_eq!(story.release("2", ("1", Refusing)), Inconclusive);
+
+        story.serve(&[("1", next)]);
+        let gate = story.deploy(json!({ "version": "3" }));
+        assert_eq!(decision(&gate), expected, "{next:?}: {}", gate.why);
+        let baseline = gate.findings.baseline.unwrap();
+        assert_eq!(baseline.release.as_deref(), Some("2"));
+    }
+}
+
+#[test]
+fn inconclusive_release_does_not_replace_an_accepted_baseline() {
+    let mut story = Story::new();
+    story.serve(&[("1", Slow)]);
+    let id = story.log.mark(json!({ "version": "2" }));
+    let short = json!({ "deploy": id, "max_p95": "2s", "for": "3m", "timeout": "3m" });
+    assert_eq!(decision(&story.gate(short)), Inconclusive);
+
+    assert_eq!(story.release("3", ("1", Slow)), Rollback);
+}
+
+#[test]
 fn builds_that_keep_their_name_are_compared_with_each_other() {
     // The monitor is as old as the name, so there is no other release.
     let mut story = Story::new();
