@@ -144,6 +144,10 @@ impl Story {
                 since,
                 lockout: None,
             });
+            let failure = "The latest error was HTTP 502.";
+            seen.failure = self
+                .outage_since
+                .map(|_| (self.log.now, failure.to_owned()));
             seen.breaking_change = self.breaking_since.map(|since| BreakingChange {
                 since,
                 is_new: watch.replaced_tool_lists().all(|list| list != "shorter"),

@@ -25,7 +25,9 @@ impl Watch {
 
         self.core.handle_outage(downtime.since, now);
         if self.core.is_unserved() {
-            let reason = "An outage has outlasted the warm-up.".to_owned();
+            let reason = self
+                .core
+                .with_failure("An outage has outlasted the warm-up.".to_owned());
             self.core.decide(Decision::Rollback, reason, now);
         }
     }

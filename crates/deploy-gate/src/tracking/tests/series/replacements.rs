@@ -142,7 +142,10 @@ fn outage_from_before_the_deploy_is_excused_for_a_minute_after_the_warm_up() {
             "{seconds_after_warmup}: {}",
             gate.why
         );
-        assert!(expected == Promote || seconds(&gate) == 90);
+        if expected == Rollback {
+            assert_eq!(seconds(&gate), 90);
+            assert!(gate.why.contains("HTTP 502"), "{}", gate.why);
+        }
     }
 }
 
