@@ -108,7 +108,8 @@ pub mod internal {
     pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
     pub use crate::monitor::secret::HIDDEN;
     pub use crate::monitor::url_secrets::{
-        UrlSecrets, hidden_url_fields, hide_url_secrets, keep_url_secrets, secret_url_fields,
+        UrlSecrets, has_hidden_part, hidden_url_fields, hide_url_secrets, keep_url_secrets,
+        secret_url_fields,
     };
     pub use crate::monitor::usage::{Usage, affects_result};
     pub use crate::monitor::validation::MAX_CALLS;

@@ -1,15 +1,17 @@
 //! Hides the credentials in a monitor's URLs from readers, and restores them in an edited spec.
 
 mod matcher;
+mod ordinary;
 #[cfg(test)]
 mod tests;
 
 use super::secret::HIDDEN;
 use super::{FieldError, MonitorId, MonitorSpec};
 use crate::TargetUrl;
-use crate::header::is_credential;
+
 use crate::response::{is_random, url_secrets};
 use matcher::Pattern;
+use ordinary::{is_versioned_name, names_credential};
 
 /// A field of a monitor that holds a URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,16 +77,19 @@ impl UrlField {
         let name_of = |value: &str| {
             let pair = pairs
                 .iter()
-                .find(|(name, own)| own == value && is_credential(name));
+                .find(|(name, own)| own == value && names_credential(name));
             pair.map(|(name, _)| name.as_ref())
         };
 
         let mut secrets = url_secrets(&url);
+        secrets.retain(|secret| {
+            name_of(secret).is_some() || is_random(secret) && !is_versioned_name(secret)
+        });
         if self == Self::Runbook {
             // Readers must be able to open it, and wikis identify their pages by random text.
             secrets.retain(|secret| is_random(secret) && name_of(secret).is_some());
         }
-        secrets.retain(|secret| !secret.is_empty() && !is_hidden(secret));
+        secrets.retain(|secret| !secret.is_empty() && !has_hidden_part(secret));
         secrets.retain(|secret| !is_published(secret, id, spec));
 
         let mut patterns = Vec::new();
@@ -93,7 +98,7 @@ impl UrlField {
                 patterns.push(Pattern::anywhere(secret));
             } else {
                 let own = pairs.iter().filter(|(_, value)| value == secret);
-                let named = own.filter(|(name, _)| is_credential(name));
+                let named = own.filter(|(name, _)| names_credential(name));
                 patterns.extend(named.map(|(name, _)| Pattern::parameter(name, secret)));
             }
         }
@@ -108,7 +113,9 @@ fn is_published(text: &str, id: &MonitorId, spec: &MonitorSpec) -> bool {
     is_random(text) && (is_label || id.as_str().contains(text))
 }
 
-fn is_hidden(url: &str) -> bool {
+/// Returns whether a credential in `url` has been replaced with `(hidden)`.
+#[must_use]
+pub fn has_hidden_part(url: &str) -> bool {
     url.contains(HIDDEN) || url.contains("%28hidden%29")
 }
 
@@ -167,7 +174,7 @@ pub fn secret_url_fields(id: &MonitorId, spec: &MonitorSpec) -> Vec<&'static str
 #[must_use]
 pub fn hidden_url_fields(spec: &MonitorSpec) -> Vec<&'static str> {
     let fields = UrlField::ALL.into_iter();
-    let hidden = fields.filter(|field| field.get(spec).is_some_and(is_hidden));
+    let hidden = fields.filter(|field| field.get(spec).is_some_and(has_hidden_part));
     hidden.map(UrlField::pointer).collect()
 }
 
@@ -205,7 +212,7 @@ pub fn keep_url_secrets(
 
     let mut problems = Vec::new();
     for field in UrlField::ALL {
-        let Some(url) = field.get(edited).filter(|url| is_hidden(url)) else {
+        let Some(url) = field.get(edited).filter(|url| has_hidden_part(url)) else {
             continue;
         };
         let url = url.replace("%28hidden%29", HIDDEN);

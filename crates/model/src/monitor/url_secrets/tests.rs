@@ -52,6 +52,38 @@ fn hides_only_credentials() {
 }
 
 #[test]
+fn shows_versioned_names_and_searches_but_nothing_that_could_be_a_key() {
+    let has_secret = |path: &str| {
+        let spec = spec(json!({ "url": format!("https://a.test{path}") }));
+        !UrlSecrets::of(&id(), &spec).is_empty()
+    };
+
+    for path in [
+        "/customer-support-v2/mcp",
+        "/internal_billing_tools_v12",
+        "/mcp?api-version=2025-01-01-preview",
+        "/mcp?author=ada&Keywords=tls",
+    ] {
+        assert!(!has_secret(path), "{path}");
+    }
+    for path in [
+        "/t/123e4567-e89b-12d3-a456-426614174000/mcp",
+        "/correct-horse-battery-9/mcp",
+        "/qhzvkwpxnrtbmcjd-v2/mcp",
+        "/Qhzvk-wpxnr-tbmcj-v2/mcp",
+        "/production-secret-v2/mcp",
+        "/2025-01-01-9f86d081/mcp",
+        "/mcp?token=customer-support-v2",
+        "/mcp?authorization=ada",
+        "/mcp?author=ada&key=ada",
+        &format!("/mcp?author={KEY}"),
+        &format!("/{KEY}-v2/mcp"),
+    ] {
+        assert!(has_secret(path), "{path}");
+    }
+}
+
+#[test]
 fn hides_every_url_field_but_leaves_a_runbook_usable() {
     let fields = |key: &str, page: &str| {
         json!({
