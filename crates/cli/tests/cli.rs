@@ -66,7 +66,7 @@ fn invalid_input_gives_an_exit_status_and_a_hint() {
     let missing = missing.to_str().unwrap();
     let empty = tempfile::NamedTempFile::new().unwrap();
     let empty = empty.path().to_str().unwrap();
-    let table: [(&[&str], i32, &str); 20] = [
+    let table: [(&[&str], i32, &str); 21] = [
         (&[], 2, "Usage: parallax"),
         (&["frobnicate"], 2, "unrecognized subcommand 'frobnicate'"),
         (&["probe"], 2, "<URL>"),
@@ -110,6 +110,7 @@ fn invalid_input_gives_an_exit_status_and_a_hint() {
             2,
             "at most 120s",
         ),
+        (&["probe", "https://x/(hidden)/mcp"], 2, "the scope `write`"),
         (&["probe", "https://x/", "--arg", "a=1"], 2, "--call"),
         (
             &["probe", "https://x/", "--call", "t", "--arg", "a"],

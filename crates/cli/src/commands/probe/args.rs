@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::expectations::Expectations;
 use clap::ValueEnum;
 use mcp::Plan;
+use model::internal::has_hidden_part;
 use model::monitor::CallSpec;
 use model::period::PeriodError;
 use model::target::TargetUrlError;
@@ -192,6 +193,12 @@ pub(crate) enum UsageError {
          {0}`, or give a server's URL, such as https://{0}/mcp"
     )]
     MonitorName(model::MonitorId),
+    /// The URL was read with a key that may not see its secret. The server would answer with an error.
+    #[error(
+        "url: a secret in this URL is `(hidden)`; read the URL with an API key that has the scope \
+         `write`, or run `parallax monitor probe NAME`"
+    )]
+    HiddenUrl,
     /// `--arg` without `=`.
     #[error("--arg: `{0}` is missing `=`; use a value such as --arg city=Berlin")]
     Arg(String),
@@ -275,6 +282,7 @@ impl Args {
     pub(crate) fn target(&self) -> Result<TargetUrl, UsageError> {
         match self.url.parse() {
             Ok(name) => Err(UsageError::MonitorName(name)),
+            Err(_) if has_hidden_part(&self.url) => Err(UsageError::HiddenUrl),
             Err(_) => Ok(self.url.parse()?),
         }
     }
