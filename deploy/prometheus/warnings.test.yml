@@ -93,6 +93,7 @@ tests:
       - { series: 'parallax_open_warning{job="p",monitor="checked",kind="availability",reason="checks"}', values: "1x30" }
       - { series: 'parallax_open_warning{job="p",monitor="checked",kind="availability",reason="ipv6_broken"}', values: "1x30" }
       - { series: 'parallax_open_warning{job="p",monitor="other",kind="availability",reason="error_result"}', values: "1x30" }
+      - { series: 'parallax_open_warning{job="p",monitor="other",kind="availability",reason="credential_renewal"}', values: "1x30" }
       - { series: 'parallax_open_warning{job="p",monitor="other",kind="availability",reason="loss"}', values: "1x30" }
       - { series: 'parallax_open_warning{job="p",monitor="other",kind="contract",reason="contract_drift"}', values: "1x30" }
       - { series: 'parallax_open_warning{job="p",monitor="other",kind="slo",reason="burn_rate"}', values: "1x30" }
@@ -102,6 +103,7 @@ tests:
         exp_samples:
           - { labels: '{monitor="checked",reason="ipv6_broken"}', value: 30 }
           - { labels: '{monitor="other",reason="error_result"}', value: 30 }
+          - { labels: '{monitor="other",reason="credential_renewal"}', value: 30 }
           - { labels: '{monitor="other",reason="loss"}', value: 30 }
           - { labels: '{monitor="other",reason="contract_drift"}', value: 30 }
           - { labels: '{monitor="other",reason="burn_rate"}', value: 30 }

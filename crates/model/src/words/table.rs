@@ -127,7 +127,7 @@ pub(super) fn verdict_row(code: &str) -> Option<Row> {
         "no_evidence" => ("no results yet", "Check the agents with: parallax agents list"),
         "no_agent" => ("no agent can probe it", "Check the monitor's regions, and the agents' allow setting."),
         "renewal_limited" => ("token renewal rate-limited", "Raise the token endpoint's rate limit for the coordinator."),
-        "credential_renewal" => ("login cannot be renewed", "Check the authorization server. If it has refused the login, log in again."),
+        "credential_renewal" => ("login cannot be renewed", "Check the authorization server. If it has refused the login, run: parallax auth login --monitor NAME"),
         crate::tool_result::ERROR_RESULT => ("error in a tool's result", "Check the service behind the tool, such as its database or API"),
         crate::widget::WIDGET_BROKEN => ("broken widget", "Check the server's widgets with: parallax probe --widgets URL"),
         "burn_rate" => ("error budget burning", "Find the failing or slow probes on the monitor's page."),

@@ -277,7 +277,7 @@ spec:
         expr: |
           max by (job, monitor, kind, reason) (
             parallax_open_warning{kind!~"availability|expiry"}
-            or parallax_open_warning{kind="availability",reason=~"widget_broken|error_result|latency|loss|bad_address|private_address|no_ipv4|ipv[46]_broken"}
+            or parallax_open_warning{kind="availability",reason=~"widget_broken|error_result|credential_renewal|latency|loss|bad_address|private_address|no_ipv4|ipv[46]_broken"}
           )
           * on (job, monitor) group_left (label_team) monitor:parallax_monitor_team:info
           unless on (job, monitor, reason) last_over_time(parallax_monitor_reason{reason!=""}[15m])
