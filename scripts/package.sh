@@ -34,7 +34,7 @@ cp deploy/examples/{agent,coordinator}.toml "$root/etc/"
 cat > "$root/debian/changelog" <<END
 parallax ($version) stable; urgency=medium
 
-  * See CHANGELOG.md in the source repository.
+  * See NEWS.gz in the package parallax-coordinator.
 
  -- $(sed -n 's/^Maintainer: //p' deploy/debian/control)  $(date -uRd "@$SOURCE_DATE_EPOCH")
 END
@@ -55,6 +55,8 @@ for name in agent coordinator cli; do
   "$pages/$binary" completion bash > "$to/share/bash-completion/completions/$binary"
   "$pages/$binary" completion zsh > "$to/share/zsh/vendor-completions/_$binary"
   "$pages/$binary" completion fish > "$to/share/fish/vendor_completions.d/$binary.fish"
+  # The built-in manual refers to the changelog for earlier upgrade steps. Debian calls such a file NEWS.
+  if [ "$name" = coordinator ]; then install -Dm 644 CHANGELOG.md "$to/share/doc/parallax-$name/NEWS"; fi
   if [ "$name" = coordinator ] && [ -n "${SERVED_FILES:-}" ]; then
     install -d "$to/share/parallax/bundled"
     cp "$SERVED_FILES"/* "$to/share/parallax/bundled/"

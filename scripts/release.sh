@@ -107,6 +107,7 @@ pack() {
   cp LICENSE "$folder/"
   scripts/notices/generate.py "parallax-$name" "$(triple "$name" "$platform")" "$(static_library "$name" "$platform")" \
     > "$folder/THIRD-PARTY-NOTICES"
+  [ "$name" != coordinator ] || cp CHANGELOG.md "$folder/"
   [ "$name" = cli ] || cp "deploy/systemd/$program.service" "deploy/examples/$name.toml" "$folder/"
   tar --create --sort=name --owner=0 --group=0 --numeric-owner --mode=go=rX,u+rw --mtime="@$SOURCE_DATE_EPOCH" \
     --directory="$work" "$archive" | gzip -n "-$gzip_level" > "$3/$archive.tar.gz"

@@ -80,6 +80,8 @@ for architecture in x86_64 aarch64; do
   for name in agent cli coordinator; do
     cmp "$files"/{"parallax-$name-$architecture","usr/share/doc/parallax-$name"}/THIRD-PARTY-NOTICES
   done
+  cmp CHANGELOG.md "$files/parallax-coordinator-$architecture/CHANGELOG.md"
+  zcmp CHANGELOG.md "$files/usr/share/doc/parallax-coordinator/NEWS.gz"
 done
 
 echo "the two results can be merged"
