@@ -171,7 +171,7 @@ async fn a_name_that_loses_its_ipv4_address_is_the_servers_fault_at_full_size() 
     let _eu = mesh.start_agent("eu", true).await;
 
     let page = mesh.until_message(60, "CRITICAL: alone is down").await;
-    assert!(page.contains("lost its IPv4 address"), "{page}");
+    assert!(page.contains("lost its A record (10.9.0.1)"), "{page}");
     let is_open = |list: &Value| list["incidents"][0]["state"] == "open";
     mesh.rig.until("incidents?monitor=docs", 60, is_open).await;
     let status = mesh.rig.get("monitors/docs/status").await;
