@@ -84,7 +84,8 @@ fn certificate(folder: &Path) {
 /// ends when it exits.
 fn bash(folder: &Path) -> Command {
     let mut command = Command::new("timeout");
-    command.args([TIMEOUT_SECONDS, "unshare"]);
+    // `unshare` ignores SIGTERM while it waits for its child.
+    command.args(["--signal=KILL", TIMEOUT_SECONDS, "unshare"]);
     command.args([
         "--net",
         "--mount",
