@@ -49,7 +49,7 @@ impl WidgetChecks {
         }
     }
 
-    /// Makes a check due if a widget has a fault, which somebody takes to be over.
+    /// Makes a check due if a widget has a known fault, so that a repair is noticed at once.
     pub(crate) fn recheck_fault(&mut self, monitor: &str, now: Instant) {
         if let Some(state) = self.states.get_mut(monitor) {
             state.recheck_fault(now);

@@ -36,7 +36,7 @@
 //! | Sample, weight | Any result that follows a failure, and what sequential tests conclude from the samples: how much of the target fails. The votes say whose fault that is. |
 //! | Investigation | The time from the first suspicious result until the failures stop. Its *onset* is its start, and a *wave* is a new group of failures in it. |
 //! | Persistent, intermittent | An agent's failures last while the target works for others, or alternate with successes. |
-//! | Refusal | The target denies access or limits the rate. That is no failure. |
+//! | Refusal | The target denies access or limits the rate. A refusal does not count as a failure. |
 //! | Singled out, blocked | An agent that the target fails or refuses while it serves the others. It has no vote. |
 //! | Faulty, excuse | An agent has a fault of its own. `excuse.rs` decides which of its results that explains. |
 //! | Weak outage | An outage in a fleet that is too small for a quorum. |

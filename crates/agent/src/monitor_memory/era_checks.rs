@@ -211,7 +211,7 @@ impl EraChecks {
         }
     }
 
-    /// Like [`Self::recheck`], but only for a known fault, which somebody takes to be over.
+    /// Like [`Self::recheck`], but only if an era has a known fault.
     pub(crate) fn recheck_fault(&mut self, monitor: &str) {
         if self.fault(monitor).is_some() {
             self.recheck(monitor);

@@ -1,5 +1,5 @@
-//! Asks for fresh probes when somebody has said or shown that a problem is over, and before a snooze
-//! ends. The evaluator decides which probes those are.
+//! Requests fresh probes after an event that suggests that a problem is over, such as a resolution by
+//! hand, and before a snooze ends. The evaluator decides which probes to run.
 
 use std::collections::BTreeSet;
 

@@ -8,7 +8,6 @@ mod tests;
 use super::secret::HIDDEN;
 use super::{FieldError, MonitorId, MonitorSpec};
 use crate::TargetUrl;
-
 use crate::response::{is_random, url_secrets};
 use matcher::Pattern;
 use ordinary::{is_versioned_name, names_credential};

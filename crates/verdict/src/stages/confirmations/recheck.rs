@@ -1,4 +1,4 @@
-//! Probes an open problem again, because somebody has said or shown that it is over.
+//! Probes an open problem again after an event that suggests that it is over, such as a finished deploy.
 //!
 //! Each agent probes until the problem ends, or until its own result confirms it. The budget, the
 //! quota and the limits for a slow target apply. The pace does not: it is a multiple of the scheduled

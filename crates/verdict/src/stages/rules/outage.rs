@@ -65,7 +65,8 @@ pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Propos
     Some(found)
 }
 
-/// Returns the proposal of rule `Outage` or, if there is no quorum, of rule `WeakOutage`. Rule `Unserved` overrides any but an outage.
+/// Proposes an outage if a quorum fails (rule `Outage`), or else if weaker evidence suffices (rule
+/// `WeakOutage`). If neither finds an outage, rule `Unserved` goes before their other verdicts.
 fn declared_outage(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
     match by_quorum(view, tally).or_else(|| weak_outage(view, tally)) {
         Some(found) if found.verdict == Verdict::Outage => Some(found),
