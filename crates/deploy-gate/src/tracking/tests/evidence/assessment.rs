@@ -247,3 +247,17 @@ fn promotion_mentions_degraded_probes() {
         gate.why
     );
 }
+
+#[test]
+fn waiting_for_a_disconnected_agent_does_not_delay_a_rollback_for_an_outage() {
+    let mut run = Run::new(observation(PAIR), json!({ "for": "45s" }));
+    run.seen.agents[1].is_connected = false;
+    assert_eq!(run.run(ONE, 0..20, |_, _| fails(true)).decision, Pending);
+
+    run.seen.downtime = Some(Downtime {
+        since: 500,
+        lockout: None,
+    });
+    let gate = run.run(ONE, 20..21, |_, _| fails(true));
+    assert_eq!(gate.decision, Rollback, "{}", gate.why);
+}
