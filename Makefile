@@ -378,7 +378,8 @@ captures: build
 # So do the Grafana dashboards.
 SCREENSHOTS_DIR ?= $(CACHE)/screenshots
 screenshots: build
-	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime prometheus:prometheus $(BROWSER_PACKAGE)
+	@scripts/prepare.sh npm:npm python3:python3 faketime:faketime prometheus:prometheus $(BROWSER_PACKAGE) \
+	  /usr/share/fonts/opentype/inter/Inter-Regular.otf:fonts-inter
 	@tests/fixtures/install.sh
 	@tests/fixtures/install.sh long
 	$(BUILD_SCENARIO) screenshots
