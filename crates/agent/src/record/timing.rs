@@ -142,6 +142,8 @@ fn split_waits(report: &Report, round_trip: u64) -> Option<(u64, u64)> {
     ))
 }
 
+/// Counts retransmissions, including those that the server reported as duplicates. A duplicate can
+/// follow a delayed acknowledgement, but it is also a main sign of loss on the way back.
 fn retransmits(report: &Report, first: &Connection) -> Option<u32> {
     let quic = first.quic.as_ref().and_then(|quic| quic.lost_packets);
     let others = report.more_connections.iter().map(|it| it.retransmits);
