@@ -31,8 +31,9 @@ async fn request_headers_are_limited() {
         // The limit of 100 includes `host` and `connection`.
         (many(98), 200),
         (many(99), 431),
-        (long(32 << 10), 200),
-        (long(64 << 10), 431),
+        // Between 64 and 128 KiB, the result depends on how hyper's buffer grows.
+        (long(63 << 10), 200),
+        (long(128 << 10), 431),
     ];
     for (lines, expected) in table {
         let found = status(&coordinator, &lines).await;

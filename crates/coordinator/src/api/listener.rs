@@ -26,6 +26,7 @@ use crate::identity::tls::Accepted;
 /// Time limit for detecting the HTTP version of a connection, and for reading each request head.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Size of the read buffer of an HTTP/1.1 connection, which limits the size of a request head.
+/// hyper checks it between reads, so a head of less than twice this size may still be accepted.
 const MAX_HEAD_BYTES: usize = 64 << 10;
 /// Maximum size of an HTTP/2 header list, as defined in RFC 9113, section 6.5.2.
 const MAX_HEADER_LIST_BYTES: u32 = 32 << 10;
