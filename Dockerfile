@@ -1,5 +1,5 @@
 # Compiles the coordinator and the CLI for compose.yaml. deploy/images has the images of a release.
-ARG RUST_IMAGE=rust:1.95-slim-bookworm
+ARG RUST_IMAGE=rust:1.100-slim-bookworm
 ARG MICROMAMBA_IMAGE=mambaorg/micromamba:2.3.2
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 

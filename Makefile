@@ -250,11 +250,12 @@ test:
 IS_ROOT = $(filter 0,$(shell id -u))
 ROOT_STAGES = $(if $(IS_ROOT)$(filter 1,$(PARALLAX_REQUIRE_REAL)),test-deploy test-publishing installs)
 LONG_TESTS := prepare-test real-long postfix build-tests nextest-long
+# `check-macos` is last because it needs a download from rustup, which a package mirror may lack.
 test-long: export PARALLAX_REQUIRE_REAL ?= $(if $(IS_ROOT),1,0)
 test-long:
 ifeq ($(CRATE)$(FILTER),)
-	@$(STAGES) prepare clippy-lean check-macos doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity \
-	  test-release-files $(ROOT_STAGES)
+	@$(STAGES) prepare clippy-lean doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity \
+	  test-release-files $(ROOT_STAGES) check-macos
 	@$(if $(ROOT_STAGES),:,echo "skipped: test-deploy, test-publishing and installs need root")
 else
 	@$(STAGES) $(LONG_TESTS)

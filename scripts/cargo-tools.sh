@@ -48,7 +48,7 @@ for tool; do
     clippy) install_component clippy clippy ;;
     deny) install_tool cargo-deny 0.19.0 ;;
     nextest) install_tool cargo-nextest 0.9.143 ;;
-    semver-checks) install_semver_checks 0.51.0 ;;
+    semver-checks) install_semver_checks 0.52.0 ;;
     *) echo "cargo-tools.sh: unknown tool $tool" >&2 && exit 2 ;;
   esac
 done

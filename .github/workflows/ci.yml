@@ -21,7 +21,7 @@ jobs:
   # A new advisory can appear without any change, so it must not block the tests.
   advisories:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
@@ -34,7 +34,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # The Debian release that the packages target.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Tests create network namespaces and boot systemd.
       options: --privileged
     timeout-minutes: 300

@@ -15,7 +15,7 @@ concurrency:
 jobs:
   fuzz:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 240
     env:
       FUZZ_DIR: /github/home/fuzz

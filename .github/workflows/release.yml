@@ -36,7 +36,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # The Debian release that the packages target.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Tests create network namespaces and boot systemd.
       options: --privileged
     timeout-minutes: 300
@@ -57,7 +57,7 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     # This image's glibc is the oldest one that the coordinator supports.
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
@@ -77,7 +77,7 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-      - run: rustup default 1.95.0
+      - run: rustup default 1.100.1
       - run: scripts/release-compile.sh binaries
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with: {name: binaries-macos, path: binaries, if-no-files-found: error, overwrite: true, retention-days: 1}
@@ -89,7 +89,7 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2

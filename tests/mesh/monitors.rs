@@ -101,7 +101,6 @@ impl User {
     }
 
     /// Runs `parallax` in the home directory. `line` is the rest of a shell command.
-    #[expect(clippy::print_stdout, reason = "a failed test shows the session")]
     async fn run_with(&self, line: &str, environment: &[(&str, &str)]) -> Ran {
         let output = Command::new("/bin/sh")
             .args(["-c", &format!("\"$PARALLAX\" {line}")])

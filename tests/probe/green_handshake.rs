@@ -61,7 +61,6 @@ async fn run(args: &[&str]) -> Output {
         .await
 }
 
-#[expect(clippy::print_stdout, reason = "PARALLAX_SHOW asks for this output")]
 async fn show(args: &[&str]) {
     let output = run(args).await;
     let text = String::from_utf8(output.stdout).unwrap();

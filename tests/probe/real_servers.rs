@@ -157,7 +157,6 @@ async fn check_through(recorder: &Recorder, expected: &Expected) -> Report {
 }
 
 /// Prints the figures of one server.
-#[expect(clippy::print_stdout, reason = "the output is the benchmark result")]
 fn print_row(expected: &Expected, tally: &Tally, mut times: Vec<u64>) {
     times.sort_unstable();
     let millis = |percent: usize| {

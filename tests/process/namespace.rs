@@ -4,7 +4,6 @@ use std::process::Command;
 
 /// Runs the current test again in new network and mount namespaces, where `names` resolve to
 /// 127.0.0.1. Returns `true` in that run.
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 pub(crate) fn enter(names: &[&str]) -> bool {
     const HOSTS: &str = "TEST_HOSTS_FILE";
     if std::env::var_os(HOSTS).is_some() {

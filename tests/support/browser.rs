@@ -12,7 +12,6 @@ use crate::real::{fixture, installed};
 /// # Panics
 /// If they are missing and `PARALLAX_REQUIRE_REAL=1` is set.
 #[must_use]
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 pub fn script(name: &str) -> Option<Command> {
     let real = installed()?;
     let modules = real.join("browser");

@@ -317,7 +317,6 @@ impl Cluster {
 }
 
 impl Drop for Cluster {
-    #[expect(clippy::print_stderr, reason = "a failed run shows the logs")]
     fn drop(&mut self) {
         let replicas = (0..REPLICAS).map(|index| format!("replica-{index}"));
         let names = replicas.chain(self.agents.keys().cloned());

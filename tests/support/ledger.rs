@@ -57,7 +57,6 @@ pub fn day(at_ms: &Value) -> String {
 }
 
 /// Prints a Markdown table.
-#[expect(clippy::print_stdout, reason = "scenarios print to the terminal")]
 pub fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) {
     println!("\n| {} |", head.join(" | "));
     println!("|{}", "---|".repeat(head.len()));
@@ -85,7 +84,6 @@ pub fn result_cell(failed: &[&str]) -> String {
 }
 
 /// Prints the failed checks and returns the exit code.
-#[expect(clippy::print_stdout, reason = "scenarios print to the terminal")]
 pub fn report_failures(failed: &[&str]) -> ExitCode {
     for check in failed {
         println!("\nfailed: {check}");

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// Returns the path of a binary that Cargo built next to the current executable or in its parent
-/// directory. A variable such as `PARALLAX_AGENT_BIN` overrides the path.
+/// Returns the path of a binary that Cargo built in the profile's directory, which is above
+/// the current executable. A variable such as `PARALLAX_AGENT_BIN` overrides the path.
 ///
 /// # Panics
 /// If the binary has not been built.
@@ -18,8 +18,8 @@ pub fn binary(name: &str) -> PathBuf {
         return other.into();
     }
     let own = std::env::current_exe().unwrap();
-    let mut folders = own.ancestors().skip(1).take(2);
-    let built = folders.find_map(|folder| Some(folder.join(name)).filter(|path| path.exists()));
+    let mut paths = own.ancestors().map(|folder| folder.join(name));
+    let built = paths.find(|path| path.is_file());
     built.expect("build it first: cargo build --bins")
 }
 
@@ -179,10 +179,6 @@ impl Drop for Daemon {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        #[expect(
-            clippy::print_stderr,
-            reason = "a failed test shows what its processes did"
-        )]
         if std::thread::panicking() {
             let log = self.log();
             let last = Vec::from_iter(log.lines().rev().take(100));

@@ -23,7 +23,6 @@ pub fn installed_for_long_tests() -> Option<PathBuf> {
     directory_with("complete-long", "make real-long")
 }
 
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 fn directory_with(marker: &str, command: &str) -> Option<PathBuf> {
     let cache = std::env::var_os("PARALLAX_REAL_DIR")
         .map(PathBuf::from)
@@ -140,7 +139,6 @@ pub fn fixture(name: &str) -> PathBuf {
 /// # Panics
 /// If the library is missing and `PARALLAX_REQUIRE_REAL=1` is set.
 #[must_use]
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 pub fn faketime() -> Option<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib").unwrap().flatten();
     let library = folders
@@ -159,7 +157,6 @@ pub fn faketime() -> Option<PathBuf> {
 /// # Panics
 /// If the program is missing and `PARALLAX_REQUIRE_REAL=1` is set.
 #[must_use]
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 pub fn nginx() -> Option<PathBuf> {
     let program = Some(PathBuf::from("/usr/sbin/nginx")).filter(|program| program.exists());
     if program.is_none() {

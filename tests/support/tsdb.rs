@@ -42,7 +42,6 @@ impl Kind {
     /// # Panics
     /// If the program is missing and `PARALLAX_REQUIRE_REAL=1` is set.
     #[must_use]
-    #[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
     pub fn is_installed(self) -> bool {
         let program = self.program();
         let version = Command::new(program).arg("--version").output();

@@ -202,7 +202,10 @@ pub(crate) mod tests {
             rcgen::generate_simple_self_signed(["127.0.0.1", "canary.test"].map(str::to_owned))
                 .unwrap();
         let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
-        let server = ServerConfig::builder()
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let server = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![generated.cert.der().clone()], key)
             .unwrap();

@@ -221,7 +221,7 @@ impl ToolLists {
                 seen.fingerprint = canonical.fingerprint;
                 seen.tools = canonical.tools;
                 seen.is_sendable = canonical.compressed.len() <= limits::MAX_SURFACE_BYTES;
-                compressed = Some(canonical.compressed).filter(|_| seen.is_sendable);
+                compressed = seen.is_sendable.then_some(canonical.compressed);
             }
             ListChange::Changed(raw_hash, Err(unfit)) => {
                 state.raw_hash = Some(raw_hash);

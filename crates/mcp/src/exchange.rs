@@ -16,7 +16,6 @@ impl ExchangeId {
 
 /// An instruction from the state machine to the driver.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "only a few exist at a time")]
 pub enum Command {
     /// Send this request and report the exchange's progress to the state machine.
     Send {

@@ -107,10 +107,8 @@ pub(crate) fn encode_applied(applied: &Applied) -> Vec<u8> {
 /// Decodes the output of [`encode_applied`].
 pub(crate) fn decode_applied(bytes: &[u8]) -> Result<Applied, StoreError> {
     let row = AppliedRow::decode(bytes).map_err(|_| corrupt("a lane's delivery state"))?;
-    let spans = row.runs.chunks_exact(2).map(|run| Span {
-        first: run[0],
-        end: run[1],
-    });
+    let (runs, _) = row.runs.as_chunks();
+    let spans = runs.iter().map(|&[first, end]| Span { first, end });
     let applied = Applied::new(row.prefix_end, spans.collect());
     let applied = applied.map_err(|_| corrupt("a lane's delivery state"))?;
     Ok(applied.with_lost(row.lost))

@@ -91,7 +91,6 @@ struct Session {
 
 impl Session {
     /// Returns the next line that contains `text`. No line may contain a token.
-    #[expect(clippy::print_stdout, reason = "a failed test shows the session")]
     async fn see(&mut self, text: &str) -> String {
         loop {
             let line = timeout(TIMEOUT, self.lines.next_line()).await.expect(text);

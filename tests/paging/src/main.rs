@@ -7,12 +7,6 @@
 //! `simulate-paging --pairs TEXT` plays the pairs whose names contain `TEXT`, and prints those that fail.
 //! If only one matches, it also prints its trace.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command-line tool"
-)]
-
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 

@@ -24,7 +24,6 @@ pub(crate) struct Network {
 impl Network {
     /// Creates the network. Prints a message and returns `None` if this process lacks the
     /// privileges.
-    #[expect(clippy::print_stderr, reason = "reports a skipped test")]
     pub(crate) fn new() -> Option<Self> {
         let number = NETWORKS.fetch_add(1, Ordering::Relaxed);
         let name = format!("plx{}x{number}", std::process::id());

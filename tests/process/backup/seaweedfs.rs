@@ -15,7 +15,6 @@ fn program(real: &Path) -> PathBuf {
 
 /// Returns `true` if SeaweedFS is installed. It is optional because it needs micromamba. If
 /// micromamba is present, `install.sh` fails when it cannot install SeaweedFS.
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 pub(crate) fn is_installed(real: &Path) -> bool {
     let is_installed = program(real).exists();
     if !is_installed {

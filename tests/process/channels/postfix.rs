@@ -20,7 +20,6 @@ struct Postfix {
 }
 
 impl Postfix {
-    #[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
     async fn start() -> Option<Self> {
         let real = support::real::installed()?;
         if !real.join("postfix/complete").exists() || !geteuid().is_root() {

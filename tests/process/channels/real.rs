@@ -16,7 +16,6 @@ use testbed::receivers::{Receiver, Request, Service};
 const ALERTMANAGER: &str = "prometheus-alertmanager";
 
 /// Returns the directory that `install.sh` filled, or prints that the test is skipped.
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 pub(super) fn installed() -> Option<PathBuf> {
     let real = support::real::installed()?;
     // If micromamba is present, `install.sh` fails when it cannot install these.

@@ -20,7 +20,6 @@ const HTTP_LISTEN: &str = "127.0.0.1:7080";
 const LONG_POLL: Duration = Duration::from_secs(55);
 
 /// Returns a program that `make real-long` installs, or prints that the test is skipped.
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 fn from_conda(name: &str) -> Option<PathBuf> {
     let program = installed_for_long_tests()?.join(format!("{name}/bin/{name}"));
     if !program.exists() {
@@ -31,7 +30,6 @@ fn from_conda(name: &str) -> Option<PathBuf> {
 }
 
 /// Returns Debian's `haproxy`, or prints that the test is skipped.
-#[expect(clippy::print_stderr, reason = "a skipped test prints its reason")]
 fn haproxy() -> Option<&'static Path> {
     let program = Path::new("/usr/sbin/haproxy");
     if !program.exists() {

@@ -47,10 +47,6 @@ async fn balancer(server: SocketAddr, percent: Arc<AtomicU8>) -> SocketAddr {
     address
 }
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the benchmarks page reports these times"
-)]
 async fn check(agents: usize, percent: u8, severity: &str) {
     let rig = Rig::start(&ALLOW).await;
     let canaries = Canaries::start(&rig).await;

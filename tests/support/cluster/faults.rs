@@ -250,7 +250,6 @@ async fn inject(
 }
 
 /// Names the next step, because a test that is killed at its time limit has no panic message.
-#[expect(clippy::print_stderr, reason = "the test runner shows it on a timeout")]
 fn announce(awaited: &str) {
     eprintln!("{:.0} waiting for {awaited}", telemetry::clock::wall());
 }

@@ -27,7 +27,10 @@ impl BareClient {
     pub(super) fn new(ca_file: &Path) -> anyhow::Result<Self> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(ca_file)?)?;
-        let config = rustls::ClientConfig::builder().with_root_certificates(roots);
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let config = rustls::ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots);
         let mut config = config.with_no_client_auth();
         config.resumption = rustls::client::Resumption::disabled();
         Ok(Self {

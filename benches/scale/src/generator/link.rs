@@ -53,7 +53,10 @@ impl Link {
             certificate_request: signing_request.der().to_vec(),
             agent_version: VERSION.to_owned(),
         };
-        let tls = ClientConfig::builder().dangerous();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let builder =
+            ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        let tls = builder.clone().dangerous();
         let tls = tls.with_custom_certificate_verifier(Arc::new(OwnCoordinator));
         let channel = connect(addresses[0], tls.with_no_client_auth()).await?;
         let response = EnrolmentServiceClient::new(channel).enrol(request).await;
@@ -62,7 +65,7 @@ impl Link {
         roots.add_parsable_certificates(response.authorities.into_iter().map(Into::into));
         let chain = response.certificate_chain.into_iter().map(Into::into);
         let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-        let tls = ClientConfig::builder().with_root_certificates(roots);
+        let tls = builder.with_root_certificates(roots);
         Ok(Self {
             name: response.agent_id,
             addresses,

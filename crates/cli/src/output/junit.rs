@@ -172,7 +172,7 @@ fn suite_name(url: &str, from: &str) -> String {
 
 /// Renders suites as an XML document.
 pub(super) fn document(suites: &[Suite]) -> String {
-    let mut writer = Writer::new_with_indent(Vec::new(), b' ', 2);
+    let mut writer = Writer::new_with_indent(Vec::new(), ' ', 2);
     // Writing to a `Vec` cannot fail.
     let _ = write(&mut writer, suites);
     let mut text = String::from_utf8(writer.into_inner()).unwrap_or_default();

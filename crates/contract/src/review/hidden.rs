@@ -109,8 +109,10 @@ fn zero_width(text: &str) -> String {
         // The first bit of an ASCII character is 0.
         let zero = *bits.first()?;
         (bits.len() >= MIN_ZERO_WIDTH && bits.iter().any(|it| *it != zero)).then_some(())?;
-        let bytes = bits.chunks_exact(8).map(|it| {
-            it.iter()
+        let (octets, _) = bits.as_chunks::<8>();
+        let bytes = octets.iter().map(|octet| {
+            octet
+                .iter()
                 .fold(0, |byte, bit| byte << 1 | u8::from(*bit != zero))
         });
         Some(String::from_utf8_lossy(&Vec::from_iter(bytes)).into_owned())

@@ -138,10 +138,10 @@ impl Fleet {
     /// Changes one agent's number of withheld monitors from `before` to `after`. Returns the old
     /// and new totals.
     pub(crate) fn update_withheld(&self, before: usize, after: usize) -> (usize, usize) {
-        let change = |sum: usize| Some(sum.saturating_sub(before).saturating_add(after));
+        let change = |sum: usize| sum.saturating_sub(before).saturating_add(after);
         let relaxed = Ordering::Relaxed;
-        let (Ok(sum) | Err(sum)) = self.withheld.fetch_update(relaxed, relaxed, change);
-        (sum, change(sum).unwrap_or_default())
+        let sum = self.withheld.update(relaxed, relaxed, change);
+        (sum, change(sum))
     }
 
     /// Returns the number of withheld monitors, summed over all agents.

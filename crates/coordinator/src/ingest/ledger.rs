@@ -247,7 +247,7 @@ impl Ledger {
         // Admission need not be undone if the append fails, because a failed store is closed.
         let mut to_store = Vec::with_capacity(slice.records.len());
         // The records that were not evaluated before, and whether each one is admitted.
-        let mut decided = SmallVec::<[(u64, bool); 16]>::new();
+        let mut decided = SmallVec::<(u64, bool), 16>::new();
         let numbered = (span.first..).zip(&mut slice.records);
         for (seq, record) in numbered.filter(|(seq, _)| delta.is_new(*seq)) {
             excuses::judge(record, || delivery.has_copies());

@@ -319,7 +319,8 @@ impl Counter {
     ) -> Result<Vec<std::ops::RangeInclusive<u32>>, StoreError> {
         let (from, now) = (EvidenceKey::hour_of(from), EvidenceKey::hour_of(now));
         let first_recent = now.saturating_sub(RESCAN_HOURS);
-        let mut ranges = vec![first_recent..=now];
+        let recent = first_recent..=now;
+        let mut ranges = vec![recent];
         if from.abs_diff(now) > 1 || from > now {
             // After downtime or a clock jump, the other hours are read only if they have evidence.
             let stored = self.slos.sources.store.evidence_bytes().await?.into_iter();

@@ -103,9 +103,9 @@ impl Recorder {
         };
         let record = async {
             let mut was_ok = true;
-            for tick in 0.. {
+            for tick in (0..GAP_TICKS).cycle() {
                 let updated = self.update(sources).await;
-                let stored = self.store(&sources.store, tick % GAP_TICKS == 0).await;
+                let stored = self.store(&sources.store, tick == 0).await;
                 let result = updated.and(stored);
                 if let Some(error) = result.as_ref().err().filter(|_| was_ok) {
                     tracing::warn!(%error, "cannot record the history of status pages; retrying");

@@ -163,10 +163,14 @@ async fn mutual_tls_server() -> (v1::ProbeSpec, Arc<AtomicU32>) {
     };
     let mut roots = RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
-    let clients = WebPkiClientVerifier::builder(Arc::new(roots));
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let clients =
+        WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
     let (cert, key) = sign("127.0.0.1");
     let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let server = ServerConfig::builder()
+    let server = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_client_cert_verifier(clients.build().unwrap())
         .with_single_cert(vec![cert.der().clone()], key)
         .unwrap();

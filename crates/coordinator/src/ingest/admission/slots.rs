@@ -43,7 +43,7 @@ impl Slots {
 
 /// Non-adjacent runs of slots. The most recently extended run is last.
 #[derive(Debug, Default)]
-struct Runs(SmallVec<[Span; 1]>);
+struct Runs(SmallVec<Span, 1>);
 
 impl Runs {
     fn contains(&self, slot: u64) -> bool {

@@ -111,7 +111,7 @@ impl Disagreements {
         let others =
             last_probes().filter(|probe| between(probe.observed) && *probe.agent != *agent);
         let others = others.filter_map(|probe| counts_as_up(&probe.outcome));
-        let others: SmallVec<[bool; 32]> = others.collect();
+        let others: SmallVec<bool, 32> = others.collect();
         if let Some(is_contradicted) = is_contradicted(is_up, &others) {
             self.add(agent, at, is_contradicted);
         }

@@ -8,10 +8,9 @@ impl MonitorStates {
     /// Counts records that an agent has dropped and will never upload.
     pub(crate) fn count_lost_records(&self, records: u64) {
         // Agents can report any number, so saturate instead of wrapping around.
-        let add = |sum: u64| Some(sum.saturating_add(records));
-        let _ = self
-            .gap_records
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let add = |sum: u64| sum.saturating_add(records);
+        self.gap_records
+            .update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Counts a record that failed validation.

@@ -207,7 +207,7 @@ pub(super) struct Report<'a> {
 
 /// The latest probes in one region, ordered by agent.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Probes(SmallVec<[Probe; 1]>);
+pub(super) struct Probes(SmallVec<Probe, 1>);
 
 impl Probes {
     pub(super) fn iter(&self) -> std::slice::Iter<'_, Probe> {
