@@ -84,7 +84,7 @@ pub fn run<E: std::fmt::Display>(
         .enable_all()
         .build();
     let result = runtime
-        .map_err(|error| error.to_string())
+        .map_err(|error| format!("cannot start the async runtime: {error}"))
         .and_then(|runtime| {
             runtime.block_on(async {
                 let shutdown = signal::shutdown().map_err(|error| error.to_string())?;
