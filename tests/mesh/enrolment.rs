@@ -321,7 +321,7 @@ pub(crate) async fn call_agent_rpcs(channel: Channel) -> Vec<Code> {
         .await
         .map(|_| ());
     let params = rcgen::CertificateParams::default();
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let request = params.serialize_request(&key).unwrap();
     let renew = v1::RenewRequest {
         protocol_version,

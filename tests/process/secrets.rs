@@ -305,7 +305,9 @@ fn core_limit(daemon: &Daemon) -> Vec<String> {
 /// Registers monitors with every kind of credential, and creates an API key.
 async fn plant(mesh: &Mesh, oauth: &Walled, secrets: &mut Secrets) {
     let (access, refresh) = oauth.sign_in();
-    let pem = rcgen::KeyPair::generate().unwrap().serialize_pem();
+    let pem = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+        .unwrap()
+        .serialize_pem();
     secrets.plant("header", HEADER);
     secrets.plant("client secret", CLIENT.1);
     // This part of the secret stays the same when it is URL-encoded in forms and headers.

@@ -57,7 +57,7 @@ async fn a_new_system_root_is_trusted_without_a_restart() {
 async fn the_coordinator_warns_until_its_certificate_is_renewed() {
     let mut rig = Rig::with_server().await;
     let [certificate, key_file] = ["tls.crt", "tls.key"].map(|name| rig.path(name));
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     std::fs::write(&key_file, key.serialize_pem()).unwrap();
     let issue = |days: u64| {
         let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();

@@ -95,7 +95,7 @@ impl NewKey {
     pub(crate) fn open(folder: Option<&Path>, token: &Token) -> Result<Self, IdentityError> {
         let token = token.id();
         let Some(folder) = folder else {
-            let key = KeyPair::generate()?;
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
             return Ok(Self { key, token });
         };
         let name = format!("{PENDING_KEY_PREFIX}{token}.pem");
@@ -105,7 +105,7 @@ impl NewKey {
                 .map(|key| Self { key, token })
                 .map_err(|_| IdentityError::Damaged(path)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let key = KeyPair::generate()?;
+                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
                 let written = write_private_file(folder, &name, key.serialize_pem().as_bytes());
                 written.map_err(|error| IdentityError::Io { path, error })?;
                 Ok(Self { key, token })
@@ -352,7 +352,7 @@ pub(crate) mod tests {
     /// Returns an identity whose certificate was issued on day 1, is backdated to day 0 and lasts
     /// for `days`.
     pub(crate) fn identity(days: u64) -> Identity {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::default();
         let day = |n: u64| std::time::SystemTime::UNIX_EPOCH + Duration::from_secs(n * 86_400);
         (params.not_before, params.not_after) = (day(0).into(), day(1 + days).into());

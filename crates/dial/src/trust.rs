@@ -173,8 +173,8 @@ mod tests {
 
     #[tokio::test]
     async fn trusts_a_listed_server_certificate() {
-        let key = KeyPair::generate().unwrap();
-        let other = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let other = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let good = self_signed_ca("localhost", 4000, &key);
         let twin = self_signed_ca("localhost", 4000, &other);
         let expired = self_signed_ca("localhost", 2002, &key);

@@ -61,7 +61,8 @@ impl Ca {
         if let Some(end) = end {
             params.not_after = rcgen::date_time_ymd(1970, 1, 1) + end;
         }
-        let key = KeyPair::generate().context("generating the CA key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("generating the CA key")?;
         let cert = params
             .self_signed(&key)
             .context("signing the CA certificate")?;
@@ -99,7 +100,8 @@ impl Ca {
         };
         params.not_before = rcgen::date_time_ymd(1970, 1, 1) + from;
         params.not_after = rcgen::date_time_ymd(1970, 1, 1) + to;
-        let key = KeyPair::generate().context("generating the server's key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("generating the server's key")?;
         let cert = params
             .signed_by(&key, &self.issuer)
             .context("signing the server certificate")?;

@@ -297,7 +297,10 @@ impl Signer {
     fn foreign() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        Self(Issuer::new(params, KeyPair::generate().unwrap()))
+        Self(Issuer::new(
+            params,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        ))
     }
 
     /// Replaces the certificate in a state directory with one for the same key. `days` is the start

@@ -102,7 +102,7 @@ async fn start_ca(rig: &Rig) -> Arc<Mutex<Ca>> {
 
 /// Stores one certificate for all names as 0.5.0 did, and makes it the trusted `root.pem`.
 fn store_as_0_5(rig: &Rig, ca_port: u16) {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::new(NAMES.map(str::to_owned)).unwrap();
     let key_id =
         b"\x69\x88\x5B\x6B\x87\x46\x40\x41\xE1\xB3\x7B\x84\x7B\xA0\xAE\x2C\xDE\x01\xC8\xD4";
@@ -119,7 +119,9 @@ fn store_as_0_5(rig: &Rig, ca_port: u16) {
     .unwrap();
     std::fs::write(
         format!("{folder}/account.pem"),
-        KeyPair::generate().unwrap().serialize_pem(),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .unwrap()
+            .serialize_pem(),
     )
     .unwrap();
     std::fs::write(rig.path("root.pem"), certificate).unwrap();

@@ -28,7 +28,7 @@ pub(crate) fn config() -> Config {
 
 /// Returns a `Peers` with peering turned off.
 fn peers() -> Peers {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let credentials = peer::Credentials {
         chain: Vec::new(),
         key: key.serialize_der().try_into().unwrap(),

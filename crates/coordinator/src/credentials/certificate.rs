@@ -38,7 +38,7 @@ mod tests {
 
     /// Returns a certificate that expires on 2030-01-02, and its key.
     fn pair() -> (String, String) {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::new(["client.example.com".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2030, 1, 2);
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())

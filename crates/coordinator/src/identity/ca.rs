@@ -83,7 +83,7 @@ impl Root {
             .distinguished_name
             .push(DnType::CommonName, "Parallax mesh");
         set_validity(&mut params, now, CA_LIFETIME);
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         Ok(Self {
             certificate_pem: params.self_signed(&key)?.pem(),
             key_pem: key.serialize_pem(),
@@ -115,7 +115,7 @@ impl CertificateAuthority {
 
     /// Issues a certificate for the listener that agents connect to.
     pub(crate) fn issue_server(&self, now: SystemTime) -> Result<Leaf, CaError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         // Every coordinator in the mesh uses the same name. This CA signs no other servers, so the
         // certificate need not contain the address that agents connect to.
         let mut params = CertificateParams::new(vec![rpc::COORDINATOR_NAME.to_owned()])?;
@@ -216,7 +216,7 @@ mod tests {
     const DAY: Duration = Duration::from_secs(24 * 3600);
 
     fn request() -> Vec<u8> {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         // The CA must ignore everything in the request except the key.
         let params = CertificateParams::new(vec!["coordinator.example".to_owned()]).unwrap();
         params.serialize_request(&key).unwrap().der().to_vec()

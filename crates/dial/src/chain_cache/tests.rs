@@ -37,7 +37,7 @@ struct Server {
 
 /// Creates a leaf, an intermediate and a root that are valid in these years.
 fn server([leaf, intermediate, root]: [Years; 3]) -> Server {
-    let key = || KeyPair::generate().unwrap();
+    let key = || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let root = Ca::self_signed(params("root", root), key()).unwrap();
     let issuer = Ca::signed_by(params("issuer", intermediate), key(), &root).unwrap();
     let leaf = params(HOST, leaf).signed_by(&key(), &issuer).unwrap();

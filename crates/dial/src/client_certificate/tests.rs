@@ -20,7 +20,7 @@ impl Ca {
         params
             .distinguished_name
             .push(rcgen::DnType::CommonName, "CA");
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         let issuer = Issuer::new(params, key);
         Self { issuer, pem }
@@ -28,7 +28,7 @@ impl Ca {
 
     /// Issues a certificate. Returns the certificate and its key in PEM format.
     fn sign(&self, name: &str) -> (String, String) {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let params = CertificateParams::new([name.to_owned()]).unwrap();
         let cert = params.signed_by(&key, &self.issuer).unwrap();
         (cert.pem(), key.serialize_pem())

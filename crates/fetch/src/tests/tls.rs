@@ -22,7 +22,7 @@ pub(super) struct Server {
 impl Server {
     /// Requires `client_certificate` from clients, if it is given.
     pub(super) async fn new(client_certificate: Option<&rcgen::Certificate>) -> Self {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap();

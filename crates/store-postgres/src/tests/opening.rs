@@ -205,9 +205,16 @@ fn enable_tls(server: &mut Server) -> [String; 3] {
         params
             .distinguished_name
             .push(rcgen::DnType::CommonName, "CA");
-        CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+        CertifiedIssuer::self_signed(
+            params,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+        .unwrap()
     };
-    let (ca, key) = (new_ca(), KeyPair::generate().unwrap());
+    let (ca, key) = (
+        new_ca(),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     let certificate = CertificateParams::new(["127.0.0.1".to_owned()])
         .unwrap()
         .signed_by(&key, &ca)

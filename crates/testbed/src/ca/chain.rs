@@ -43,7 +43,8 @@ impl Ca {
         params.not_before = epoch + (now - 30 * DAY);
         params.not_after = epoch + (now + 90 * DAY);
         params.custom_extensions = vec![published_at(PUBLISHED)];
-        let key = KeyPair::generate().context("generating the server's key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("generating the server's key")?;
         if chain == Chain::SelfSigned {
             let cert = params
                 .self_signed(&key)
@@ -65,7 +66,8 @@ impl Ca {
         params.use_authority_key_identifier_extension = true;
         intermediate.not_before = epoch + from;
         intermediate.not_after = epoch + to;
-        let intermediate_key = KeyPair::generate().context("generating the intermediate's key")?;
+        let intermediate_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("generating the intermediate's key")?;
         let intermediate_cert = intermediate
             .signed_by(&intermediate_key, &self.issuer)
             .context("signing the intermediate")?;
@@ -87,7 +89,8 @@ impl Ca {
             cross_signed.not_after = epoch + (now - DAY);
             let root_key = KeyPair::try_from(&PrivatePkcs8KeyDer::from(self.key.clone()))
                 .context("reading the CA key")?;
-            let old = KeyPair::generate().context("generating the old CA key")?;
+            let old = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .context("generating the old CA key")?;
             let old = Issuer::new(ca_params("Parallax testbed old root"), old);
             let cross_signed = cross_signed
                 .signed_by(&root_key, &old)

@@ -19,7 +19,8 @@ impl Ca {
     pub fn client(&self) -> anyhow::Result<(String, String)> {
         let mut params = CertificateParams::new(vec!["client.example.com".to_owned()])?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().context("generating the client's key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("generating the client's key")?;
         let cert = params.signed_by(&key, &self.issuer);
         let cert = cert.context("signing the client certificate")?;
         Ok((cert.pem(), key.serialize_pem()))
@@ -41,7 +42,8 @@ impl Ca {
             false => verifier.build()?,
         };
         let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
-        let key = KeyPair::generate().context("generating the server's key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("generating the server's key")?;
         let mut params = CertificateParams::new(names)?;
         params.use_authority_key_identifier_extension = true;
         let cert = params.signed_by(&key, &self.issuer);

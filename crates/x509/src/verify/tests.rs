@@ -57,14 +57,18 @@ fn ca(permitted: Option<&str>) -> CertifiedIssuer<'static, KeyPair> {
         permitted_subtrees: vec![GeneralSubtree::DnsName(domain.to_owned())],
         excluded_subtrees: Vec::new(),
     });
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap()
 }
 
 fn leaf(ca: &CertifiedIssuer<'_, KeyPair>, common: &str, more: &[&str]) -> CertificateDer<'static> {
     let more: Vec<String> = more.iter().map(ToString::to_string).collect();
     let mut params = CertificateParams::new(more).unwrap();
     params.distinguished_name.push(DnType::CommonName, common);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     params.signed_by(&key, ca).unwrap().into()
 }
 
@@ -139,7 +143,11 @@ fn the_root_must_be_a_valid_ca_and_its_expiry_counts() {
     let run = |is_ca, now| {
         let mut params = CertificateParams::default();
         (params.is_ca, params.not_after) = (is_ca, rcgen::date_time_ymd(2030, 1, 1));
-        let root = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let root = CertifiedIssuer::self_signed(
+            params,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+        .unwrap();
         let result = check(
             &leaf(&root, "a", &["a.example"]),
             root.der(),
@@ -166,7 +174,12 @@ fn version_1_is_presented_unchanged_and_only_with_its_key() {
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("../../fixtures/version_1.key"));
     let certified = certified_key(vec![version_1()], key.unwrap(), &default_provider());
     assert_eq!(certified.unwrap().cert, [version_1()]);
-    let other = PrivateKeyDer::Pkcs8(KeyPair::generate().unwrap().serialize_der().into());
+    let other = PrivateKeyDer::Pkcs8(
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .unwrap()
+            .serialize_der()
+            .into(),
+    );
     let error = certified_key(vec![version_1()], other, &default_provider()).unwrap_err();
     assert!(matches!(error, Error::InconsistentKeys(_)), "{error}");
 }

@@ -153,11 +153,11 @@ async fn mutual_tls_server() -> (v1::ProbeSpec, Arc<AtomicU32>) {
     params
         .distinguished_name
         .push(rcgen::DnType::CommonName, "CA");
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let ca = params.self_signed(&key).unwrap();
     let issuer = Issuer::new(params, key);
     let sign = |name: &str| {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let params = CertificateParams::new([name.to_owned()]).unwrap();
         (params.signed_by(&key, &issuer).unwrap(), key)
     };

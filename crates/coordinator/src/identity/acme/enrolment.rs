@@ -85,7 +85,11 @@ impl Enrolment {
     pub(super) async fn account_key(&self) -> anyhow::Result<PrivatePkcs8KeyDer<'static>> {
         let file = self.folder.join("account.pem");
         if !file.exists() {
-            Self::save(file.clone(), rcgen::KeyPair::generate()?.serialize_pem()).await?;
+            Self::save(
+                file.clone(),
+                rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem(),
+            )
+            .await?;
         }
         PrivatePkcs8KeyDer::from_pem_file(&file).with_context(|| {
             format!(
@@ -129,7 +133,7 @@ mod tests {
             data.path(),
         );
         let issued_on = |day| {
-            let key = rcgen::KeyPair::generate().unwrap();
+            let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
             let mut params = rcgen::CertificateParams::new(["a.test".to_owned()]).unwrap();
             params.not_before = rcgen::date_time_ymd(1970, 1, day);
             key.serialize_pem() + &params.self_signed(&key).unwrap().pem()

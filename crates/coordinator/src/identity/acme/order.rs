@@ -8,6 +8,7 @@ use instant_acme::{
     Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier, Key,
     NewOrder, Order, OrderStatus, RetryPolicy,
 };
+use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256};
 
 use super::Shared;
 use super::resolver::Resolver;
@@ -30,8 +31,15 @@ pub(super) async fn obtain(
         .await
         .context("the CA did not accept the order")?;
     validate(&mut order, &shared.resolver).await.context("validation failed; the name must resolve to this host, and port 443 must reach http-listen or public-listen without a proxy that terminates TLS")?;
-    let key = order.finalize().await?;
-    Ok(key + &order.poll_certificate(&POLLING).await?)
+
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+    let mut params = CertificateParams::new([domain.to_owned()])?;
+    // A CA rejects a request with the default common name, which is not a name of the order.
+    params.distinguished_name = DistinguishedName::new();
+    let request = params.serialize_request(&key)?;
+    order.finalize_csr(request.der()).await?;
+
+    Ok(key.serialize_pem() + &order.poll_certificate(&POLLING).await?)
 }
 
 async fn account(shared: &Shared, transport: &Transport) -> anyhow::Result<Account> {

@@ -36,7 +36,7 @@ fn client(trusted: &Roots, signer: &Roots, age: Duration) -> Arc<ClientConfig> {
 
 /// Like [`client`], with a certificate that is valid from `begin`.
 fn client_from(trusted: &Roots, signer: &Roots, begin: SystemTime) -> Arc<ClientConfig> {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let request = rcgen::CertificateParams::default()
         .serialize_request(&key)
         .unwrap();
