@@ -1,6 +1,6 @@
 //! Maps HTTP/3 errors to the same failure reasons that HTTP/1.1 and HTTP/2 use.
 
-use h3::error::{Code, ConnectionError, StreamError};
+use h3::error::{Code, ConnectionError, LocalError, StreamError};
 use model::Reason;
 
 use crate::fault::Fault;
@@ -23,7 +23,26 @@ pub(super) fn from_stream_error(
         let reason = Reason::HttpConnClosed;
         return Fault { reason, detail };
     }
+    if matches!(error, StreamError::ConnectionError { 0: cause, .. } if is_frame_too_large(cause)) {
+        let reason = Reason::HttpBodyTooLarge;
+        let detail = "the response headers are too large".to_owned();
+        return Fault { reason, detail };
+    }
     from_close_reason(connection, detail, has_head)
+}
+
+/// Returns `true` if the library closed the connection because a frame announced a size above its limit.
+fn is_frame_too_large(error: &ConnectionError) -> bool {
+    matches!(
+        error,
+        ConnectionError::Local {
+            error: LocalError::Application {
+                code: Code::H3_EXCESSIVE_LOAD,
+                ..
+            },
+            ..
+        }
+    )
 }
 
 /// Classifies a connection error.
