@@ -46,9 +46,9 @@ reasons! {
     DnsNxdomain = "dns_nxdomain": Network,
     /// The host name exists but has no address (RFC 2308, NODATA).
     DnsNoData = "dns_no_data": Network,
-    /// No resolver responded in time.
+    /// No resolver sent a valid response in time.
     DnsTimeout = "dns_timeout": Network,
-    /// The resolver returned an error (SERVFAIL, REFUSED) or a malformed response.
+    /// The resolver returned an error (SERVFAIL, REFUSED).
     DnsServfail = "dns_servfail": Network,
     /// The address policy blocks every address of the host.
     DnsBlockedAddr = "dns_blocked_addr": Ours,

@@ -8,8 +8,8 @@ pub(super) const NETWORK: [Row; 50] = [
     fails_first("dns-refused", 0, R::DnsServfail),
     fails_first("dns-empty", 0, R::DnsNoData),
     fails_first("dns-silent", 0, R::DnsTimeout),
-    fails_first("dns-garbage", 0, R::DnsServfail),
-    // A response with the wrong ID is ignored (RFC 5452 §9.1).
+    // A response that is malformed or has the wrong ID could be forged, and is ignored (RFC 5452 §9.1).
+    fails_first("dns-garbage", 0, R::DnsTimeout),
     fails_first("dns-other-id", 0, R::DnsTimeout),
     // A CNAME that leads to no address (RFC 2308 §2.2).
     fails_first("dns-alias-loop", 0, R::DnsNoData),
