@@ -29,7 +29,7 @@ variable "release_url" {
 }
 
 variable "release_version" {
-  description = "Version of the release to install, such as 0.10.0"
+  description = "Version of the release to install, such as 0.11.0"
   type        = string
 }
 

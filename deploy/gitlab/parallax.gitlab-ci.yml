@@ -6,7 +6,7 @@
 #     extends: .parallax-verify-oidc
 #     needs: [deploy]
 #     variables:
-#       PARALLAX_IMAGE: registry.example.com/parallax-ci:0.10.0
+#       PARALLAX_IMAGE: registry.example.com/parallax-ci:0.11.0
 #       PARALLAX_API: https://mesh.example.com:8443
 #       PARALLAX_VERIFY_URL: https://mcp.example.com/mcp
 #       PARALLAX_VERIFY_MONITOR: docs

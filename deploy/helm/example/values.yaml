@@ -5,7 +5,7 @@ tag: 1.5.0
 # `version` and the arguments can be templates.
 parallax:
   url: "http://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:8080/mcp"
-  image: parallax-cli:0.10.0
+  image: parallax-cli:0.11.0
   imagePullSecrets: []
   # The probe is repeated for up to `wait`, until it passes `consecutive` times in a row.
   wait: 2m

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: bootstrap
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -20,7 +20,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: bootstrap
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -35,7 +35,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: bootstrap
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: parallax-bootstrap}
 subjects:
   - {kind: ServiceAccount, name: parallax-bootstrap, namespace: "parallax"}
@@ -50,7 +50,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: bootstrap
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 300
@@ -76,7 +76,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: bootstrap
-          image: parallax-cli:0.10.0
+          image: parallax-cli:0.11.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   selector:
     app.kubernetes.io/name: parallax
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   # The store is embedded, so a second replica would be a separate mesh.
   replicas: 1
@@ -61,7 +61,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: coordinator
-          image: parallax-coordinator:0.10.0
+          image: parallax-coordinator:0.11.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -17,7 +17,7 @@ spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: verify
-          image: parallax-cli:0.10.0
+          image: parallax-cli:0.11.0
           args:
             - verify
             - http://docs.docs.svc:8080/mcp

@@ -58,7 +58,7 @@ spec:
 
 {{/* Returns the validated values with their defaults. */}}
 {{- define "parallax-hooks.values" -}}
-{{- $defaults := dict "url" "" "image" "parallax-cli:0.10.0" "imagePullSecrets" list "wait" "2m" "consecutive" 3
+{{- $defaults := dict "url" "" "image" "parallax-cli:0.11.0" "imagePullSecrets" list "wait" "2m" "consecutive" 3
   "args" list "env" list "monitor" "" "register" true "version" .Chart.AppVersion "gate" false "monitorArgs" list
   "api" "" "secret" "parallax" "privateCa" false "deadlineSeconds" 1200 "podLabels" dict "podAnnotations" dict "podSpec" dict -}}
 {{- $values := deepCopy $defaults -}}

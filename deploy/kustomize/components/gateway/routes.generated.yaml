@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   targetRefs: [{group: "", kind: Service, name: parallax, sectionName: api}]
   validation:
@@ -25,7 +25,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   targetRefs: [{group: "", kind: Service, name: parallax, sectionName: status}]
   validation:
@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   parentRefs: [{"name":"public","namespace":"gateway","sectionName":"https"}]
   hostnames: ["mesh.example.com"]
@@ -59,7 +59,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   parentRefs: [{"name":"public","namespace":"gateway","sectionName":"https"}]
   hostnames: ["status.example.com"]
@@ -75,7 +75,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   parentRefs: [{"name":"public","namespace":"gateway","sectionName":"agents"}]
   hostnames: ["coordinator.parallax.internal"]

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
   annotations:
     nginx.ingress.kubernetes.io/backend-protocol: HTTPS
     nginx.ingress.kubernetes.io/proxy-body-size: 8m
@@ -36,7 +36,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
   annotations:
     nginx.ingress.kubernetes.io/backend-protocol: HTTPS
 spec:
@@ -61,7 +61,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
   annotations:
     haproxy.org/ssl-passthrough: "true"
     nginx.ingress.kubernetes.io/ssl-passthrough: "true"

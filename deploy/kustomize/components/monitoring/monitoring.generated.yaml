@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: monitoring
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   groups:
     - interval: 1m
@@ -800,7 +800,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: coordinator
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   selector:
     matchLabels:

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: agent
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   podSelector:
     matchLabels:
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/name: parallax
     app.kubernetes.io/instance: "parallax"
     app.kubernetes.io/component: agent
-    app.kubernetes.io/version: "0.10.0"
+    app.kubernetes.io/version: "0.11.0"
 spec:
   replicas: 1
   # Agents accept no connections, so this Service does not exist.
@@ -68,7 +68,7 @@ spec:
         # Requests a token only if the volume has no identity, so an enrolled agent can start while the
         # coordinator is down.
         - name: enrol
-          image: parallax-cli:0.10.0
+          image: parallax-cli:0.11.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -104,7 +104,7 @@ spec:
             - {name: enrolment, mountPath: /etc/parallax/enrolment, readOnly: true}
       containers:
         - name: agent
-          image: parallax-agent:0.10.0
+          image: parallax-agent:0.11.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
