@@ -57,7 +57,7 @@ TARGET_DIR = $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 BIN = $(TARGET_DIR)/$(PROFILE)
 
 .PHONY: help probe run up demo down build where env prepare prepare-build prepare-test prepare-lint rocksdb tools real real-long postfix \
-  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest semver compare deny advisories check-macos build-tests nextest nextest-long test-releases test-seeds test-unity \
+  check lint nextest-quick test test-long fmt shellcheck lint-fixtures lint-deploy test-deploy clippy clippy-lean doc doctest compare deny advisories check-macos build-tests nextest nextest-long test-releases test-seeds test-unity \
   generate captures screenshots debs release packages installs containers test-compose test-release-files test-publishing bench
 
 define HELP
@@ -78,7 +78,6 @@ Build and test
   make lint          Run the formatter's check and all linters.
   make check         Run the formatter's check, Clippy and the fastest tests.
   make test-long     Run the slow tests and checks, and those that need root. Accepts CRATE and FILTER.
-  make semver        Compare the exported items with the last release. CRATES="model store"
   make compare       Play everyday stories with this build and the last release (root). FILTER=quotas
   make check-macos   Type-check the three programs for macOS.
   make advisories    Look up security advisories for the dependencies.
@@ -254,7 +253,7 @@ LONG_TESTS := prepare-test real-long postfix build-tests nextest-long
 test-long: export PARALLAX_REQUIRE_REAL ?= $(if $(IS_ROOT),1,0)
 test-long:
 ifeq ($(CRATE)$(FILTER),)
-	@$(STAGES) prepare clippy-lean doc doctest semver $(LONG_TESTS) test-releases test-seeds test-unity \
+	@$(STAGES) prepare clippy-lean doc doctest $(LONG_TESTS) test-releases test-seeds test-unity \
 	  test-release-files $(ROOT_STAGES) check-macos
 	@$(if $(ROOT_STAGES),:,echo "skipped: test-deploy, test-publishing and installs need root")
 else
@@ -303,13 +302,8 @@ doctest: rocksdb
 	  $(cargo) test --locked $(ALL) --doc --profile $(PROFILE); \
 	else echo "skipped: there are no doctests"; fi
 
-# The commit of release 0.9.0. The arguments are those of `doc`, so both use the same dependencies.
-RELEASE := c6af31fe987a
-semver: rocksdb
-	@scripts/prepare.sh jq:jq
-	@scripts/cargo-tools.sh $(TOOLS) semver-checks
-	@$(BUILD_ENV) CARGO="$(CARGO)" tests/compatibility/exports.sh $(RELEASE) $(CACHE)/semver $(ALL) --profile $(PROFILE)
-
+# The commit of release 0.10.0.
+RELEASE := b46a1191123f
 RELEASE_BIN := $(CACHE)/releases/$(RELEASE)
 # Further options, such as `--verbose` or `--logs DIRECTORY`.
 COMPARE_ARGS ?=

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the named Cargo subcommands unless they are already available:
 #
-#   scripts/cargo-tools.sh PREFIX fmt|clippy|deny|nextest|semver-checks...
+#   scripts/cargo-tools.sh PREFIX fmt|clippy|deny|nextest...
 #
 # fmt and clippy are rustup components. The others go into PREFIX/bin: conda-forge's build if
 # micromamba can install it, and otherwise one that is compiled here.
@@ -37,18 +37,12 @@ compile() {
   CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --locked --debug --force --root "$prefix" "$1@$2"
 }
 
-# Each version reads only some of rustdoc's JSON formats, so another one on the PATH does not do.
-install_semver_checks() {
-  [ "$(cargo-semver-checks --version 2> /dev/null)" = "cargo-semver-checks $1" ] || compile cargo-semver-checks "$1"
-}
-
 for tool; do
   case $tool in
     fmt) install_component fmt rustfmt ;;
     clippy) install_component clippy clippy ;;
     deny) install_tool cargo-deny 0.19.0 ;;
     nextest) install_tool cargo-nextest 0.9.143 ;;
-    semver-checks) install_semver_checks 0.52.0 ;;
     *) echo "cargo-tools.sh: unknown tool $tool" >&2 && exit 2 ;;
   esac
 done

@@ -45,8 +45,6 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-          # `make semver` needs the commit of the last release.
-          fetch-depth: 0
       # The source copy is cached with the target directory because Cargo compares their timestamps.
       - uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:

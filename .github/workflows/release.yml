@@ -44,8 +44,6 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-          # `make semver` needs the commit of the last release.
-          fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run ${{ matrix.target }}
 

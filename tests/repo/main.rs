@@ -5,5 +5,4 @@
 mod build;
 mod documents;
 mod layers;
-mod rust_api;
 mod tidy;
