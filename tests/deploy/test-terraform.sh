@@ -85,7 +85,22 @@ END
   done
   api_is gates "[.gates[] | select(.version == \"$tf-gated\") | .decision]" '["inconclusive","inconclusive"]'
 
-  step "$tf: destroy deletes the monitor, although the check is tainted"
+  step "$tf: destroy keeps the monitor by default"
+  apply 0 "$broken" 3 -destroy
+  api_is monitors '.monitors | length' 1
+
+  step "$tf: a state from when deletion was the default deletes nothing"
+  apply 0 "$healthy" 3
+  jq '(.resources[] | select(.name == "monitor") | .instances[].attributes | .input, .output) |=
+    (.value.program = ["parallax", "delete", "--"] | .type[1].program = ["list", "string"])' terraform.tfstate >former
+  mv former terraform.tfstate
+  apply 0 "$healthy" 3 -destroy
+  api_is monitors '.monitors | length' 1
+
+  step "$tf: delete_on_destroy deletes the monitor, although the check is tainted"
+  echo 'module "mcp" { delete_on_destroy = true }' >delete_override.tf
+  apply 1 "$broken" 3 -var wait=1s
+  tainted 1
   apply 0 "$broken" 3 -destroy
   api_is monitors '.monitors | length' 0
 

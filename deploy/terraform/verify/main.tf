@@ -36,23 +36,24 @@ locals {
 
   gates_release = var.gate && var.release != null
 
-  deletes = local.registers && var.delete_on_destroy
+  deletion = local.registers && var.delete_on_destroy ? { delete = [var.parallax, "delete", "--"] } : {}
 }
 
-# Deletes the monitor. This is a separate resource because a new release replaces `verify`, which
+# Implements `delete_on_destroy`. This is a separate resource because a new release replaces `verify`, which
 # must not delete the monitor's history, and because a tainted resource runs no destroy provisioner.
 resource "terraform_data" "monitor" {
   triggers_replace = [var.monitor]
 
-  input = {
-    program     = local.deletes ? [var.parallax, "delete", "--"] : ["echo", "Not deleting the monitor:"]
+  input = merge(local.deletion, {
     name        = coalesce(var.monitor, "(none)")
     environment = local.coordinator
-  }
+  })
 
+  # `self` is the state of the last apply. Versions of this module that deleted by default stored
+  # their command in `program`, so that name must not be used again.
   provisioner "local-exec" {
     when        = destroy
-    interpreter = self.input.program
+    interpreter = try(self.input.delete, ["echo", "Not deleting the monitor:"])
     command     = self.input.name
     environment = self.input.environment
   }

@@ -82,9 +82,10 @@ variable "register" {
 }
 
 variable "delete_on_destroy" {
-  description = "Whether destroying the module, or changing `monitor`, deletes the monitor."
+  description = "Whether destroying the module, or changing `monitor`, deletes the monitor, even one that the module did not create. The value of the last apply counts."
   type        = bool
-  default     = true
+  default     = false
+  nullable    = false
 }
 
 variable "api" {
