@@ -150,6 +150,8 @@ done
 deploy/kustomize/generate.sh --check
 grep -rlx 'kind: Kustomization' deploy --include kustomization.yaml | while read -r file; do
   quietly kustomize build "${file%/*}"
+  [[ $file != deploy/kustomize/* ]] || ! grep -xE 'kind: (Namespace|PersistentVolumeClaim|Secret)' "$work/output" ||
+    fail "kubectl delete -k ${file%/*} would delete the store or its key"
 done
 # Flux runs the Job again only if its manifest changes, so a new image tag must reach it.
 cp -r deploy/gitops "$work/gitops"

@@ -1,9 +1,11 @@
 # A coordinator and two agents. The agents share a region and a provider, so they are one witness.
+#
+# Create the namespace first, with `kubectl create -f namespace.yaml`. It is not a resource here,
+# because `kubectl delete -k` would delete it, and with it the volume claims and the encryption key.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: parallax
 resources:
-  - namespace.yaml
   - bootstrap.generated.yaml
   - coordinator.generated.yaml
   - networkpolicy.generated.yaml

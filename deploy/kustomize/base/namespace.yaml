@@ -1,3 +1,4 @@
+# No kustomization lists this file. See kustomization.yaml.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -297,13 +297,17 @@ patches:
        spec: {replicas: 1, template: {spec: {containers: [{name: agent,
          env: [{name: PARALLAX_CANARIES, value: ""}, {name: PARALLAX_ALLOW, value: 10.201.0.0/24}]}]}}}}
 END
+  namespace other
   run kubectl apply -k "$work/overlay"
   job_succeeds other parallax-bootstrap
   PARALLAX_API=https://parallax.other.svc:8443
   PARALLAX_API_KEY=$(kubectl -n other get secret parallax-keys -o 'jsonpath={.data.admin\.key}' | base64 -d)
   kubectl -n other get secret parallax-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >"$PARALLAX_API_CA_FILE"
   eventually holds monitors/docs/status '.verdict == "up"'
-  run kubectl -n other delete statefulsets --all
+
+  step "deleting the overlay keeps the store and its key"
+  run kubectl delete -k "$work/overlay" --ignore-not-found
+  run kubectl -n other get secret/parallax-keys secret/parallax-tls pvc/data-parallax-coordinator-0
 }
 
 # Starts PostgreSQL on the node, where /run is private to the cluster.
@@ -330,7 +334,7 @@ replicated_mesh() {
   step "three replicas on PostgreSQL survive a rolling upgrade and the deletion of a Pod"
   start_postgres
   namespace replicas
-  run kubectl -n replicas create secret generic database --from-literal url=postgres://parallax@10.200.0.1/postgres
+  run kubectl -n replicas create secret generic database --from-literal 'url=postgres://parallax@10.200.0.1/postgres?sslmode=disable'
   run kubectl -n replicas create secret generic variables --from-literal WEBHOOK_URL=http://10.200.0.1:8099/cgi-bin/hook
   local release=(upgrade --install parallax "$chart" -n replicas --values "$here/values.yaml" --wait --timeout 3m
     --set "database.urlSecret.name=database,agent.replicas=1")
