@@ -262,6 +262,63 @@ async fn new_secrets_replace_only_their_own_and_yaml_reads_like_a_file() {
 }
 
 #[tokio::test]
+async fn a_typed_token_goes_to_no_other_origin() {
+    let (coordinator, browser) = start().await;
+    let (name, bearer) = (("name", "docs"), ("credential", "bearer"));
+    let form = [URL, name, bearer, ("token", SECRET), ("interval", "soon")];
+    let rejected = browser.post("/ui/add", &form).await;
+    let sealed = hidden(&rejected.body, "sealed_token");
+
+    let form = [("url", "http://127.0.0.1:8/mcp"), name, bearer, sealed];
+    let moved = browser.post("/ui/add", &form).await;
+    assert!(moved.body.contains("you entered it for another server"));
+    assert!(moved.status == 422 && !moved.body.contains("sealed_token"));
+
+    let form = [("url", "http://127.0.0.1:9/other"), name, bearer, sealed];
+    browser.submit("/ui/add", &form).await;
+    let headers = &read(&coordinator, "monitors/docs").await["spec"]["headers"];
+    assert_eq!(*headers, json!({ "Authorization": "(hidden)" }));
+}
+
+#[tokio::test]
+async fn broken_yaml_keeps_a_typed_token_for_its_origin_without_showing_it() {
+    let (coordinator, browser) = start().await;
+    add_monitor(&coordinator, "docs").await;
+    let path = "/ui/monitors/docs/yaml";
+    let page = browser.page(path).await;
+    let (generation, save) = (hidden(&page, "generation"), ("action", "save"));
+    let yaml = |url: &str, token: &str, rest: &str| {
+        format!("url: {url}\nheaders:\n  X-New: {token}\n{rest}")
+    };
+
+    let mut body = String::new();
+    for mistake in ["interval: soon", "labels: {a"] {
+        let text = yaml(URL.1, SECRET, mistake);
+        body = browser
+            .post(path, &[generation, save, ("yaml", &text)])
+            .await
+            .body;
+        assert!(body.contains(mistake) && !body.contains(SECRET), "{body}");
+    }
+    let sealed = hidden(&body, "sealed_secrets");
+
+    let text = yaml("http://127.0.0.1:8/mcp", "(typed-1)", "");
+    let moved = browser
+        .post(path, &[generation, save, sealed, ("yaml", &text)])
+        .await;
+    assert!(moved.status == 422 && moved.body.contains("X-New: (enter-again)"));
+
+    let text = yaml(URL.1, "(typed-1)", "");
+    browser
+        .submit(path, &[generation, save, sealed, ("yaml", &text)])
+        .await;
+    let before = read(&coordinator, "monitors/docs").await;
+    let spec = json!({ "url": URL.1, "headers": { "X-New": SECRET } });
+    let same = coordinator.put("docs", &spec).await;
+    assert_eq!(same.json()["generation"], before["generation"]);
+}
+
+#[tokio::test]
 async fn a_form_carries_nothing_over_to_another_type_of_channel() {
     let (coordinator, browser) = start().await;
     let rejected = browser

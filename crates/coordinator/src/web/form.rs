@@ -2,14 +2,16 @@
 //! passes any failure to [`Form::show`], which marks the fields and keeps what was typed.
 
 mod picker;
+mod recipients;
 pub(super) mod typed;
 
 use api_types::FieldError;
 use http::StatusCode;
 use model::internal::response::fingerprint;
 use pages::internal::{Field, FormContent, FormPage, Input, Section};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+use self::recipients::Recipients;
 use super::failure::Failure;
 use super::fields::Fields;
 use super::sealed;
@@ -185,8 +187,9 @@ impl<'a> Form<'a> {
 
     /// Makes [`Self::secret`] return `secret` when the form is sent next.
     pub(super) fn carry(&mut self, name: &str, secret: &str) {
+        let carried = json!([self.recipients(name), secret]).to_string();
         let sealed =
-            sealed::seal(secret, &self.context(name)).map(|it| (self.sealed_name(name), it));
+            sealed::seal(&carried, &self.context(name)).map(|it| (self.sealed_name(name), it));
         self.content.hidden.extend(sealed);
     }
 
@@ -208,20 +211,26 @@ impl<'a> Form<'a> {
             .ok_or_else(|| Failure::new(StatusCode::PRECONDITION_FAILED, ""))
     }
 
-    /// Returns the secret that was typed now or before the form was shown again, if any.
+    /// Returns the secret that was typed now or before the form was shown again, if any. Fails if
+    /// it was typed for another server.
     pub(super) fn secret(&self, name: &str) -> Result<Option<String>, Failure> {
-        match (self.get(name), self.get(&self.sealed_name(name))) {
-            ("", "") => Ok(None),
-            ("", sealed) => sealed::open(sealed, &self.context(name))
-                .map(Some)
-                .ok_or_else(|| {
-                    Failure::field(
-                        &format!("/{name}"),
-                        "Enter this again, because the coordinator has restarted.",
-                    )
-                }),
-            (typed, _) => Ok(Some(typed.to_owned())),
-        }
+        let sealed = match (self.get(name), self.get(&self.sealed_name(name))) {
+            ("", "") => return Ok(None),
+            ("", sealed) => sealed,
+            (typed, _) => return Ok(Some(typed.to_owned())),
+        };
+
+        let carried = sealed::open(sealed, &self.context(name));
+        let carried = carried.and_then(|it| serde_json::from_str::<(Recipients, String)>(&it).ok());
+        let cause = match carried {
+            Some((earlier, secret)) if earlier.allow(&self.recipients(name)) => {
+                return Ok(Some(secret));
+            }
+            Some(_) => "you entered it for another server",
+            None => "the coordinator has restarted",
+        };
+        let detail = format!("Enter this again, because {cause}.");
+        Err(Failure::field(&format!("/{name}"), detail))
     }
 
     /// Makes the form read-only if a file defines the resource, which is in the API's form.

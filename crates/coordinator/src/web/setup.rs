@@ -24,6 +24,7 @@ mod route;
 mod slo;
 mod status_page;
 mod trial;
+mod typed_secrets;
 mod yaml;
 
 use std::sync::Arc;
