@@ -6,15 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::monitors::Monitor;
 use api_types::resources::Resource;
-use model::MonitorId;
 use model::file::Format;
-use model::internal::without_defaults;
+use model::internal::{HIDDEN, UrlSecrets, hidden_url_fields, without_defaults};
+use model::{MonitorId, MonitorSpec};
 use resource::internal::{KEEP_MONITORS, take_options};
 use resource::{Kind, Spec};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-
-use crate::url_secrets::SecretUrls;
 
 use variables::SECRET_PREFIX;
 pub(crate) use variables::Variables;
@@ -35,8 +33,9 @@ pub(crate) struct Definitions {
     /// The variables whose names fit more than one secret.
     #[serde(skip)]
     ambiguous: BTreeSet<String>,
+    /// Whether URLs and tool arguments keep their credentials.
     #[serde(skip)]
-    pub(crate) secret_urls: SecretUrls,
+    is_for_editing: bool,
 }
 
 /// The fields of one monitor, with the URL first.
@@ -48,13 +47,24 @@ struct Definition {
 }
 
 impl Definitions {
+    /// Returns definitions that are edited and sent back, not stored. Their URLs and tool arguments
+    /// are as the coordinator shows them, so that any part can be changed.
+    pub(crate) fn for_editing() -> Self {
+        Self {
+            is_for_editing: true,
+            ..Self::default()
+        }
+    }
+
     /// Adds a monitor. Returns its fields as they are written.
     pub(crate) fn add(&mut self, monitor: &Monitor) -> Result<Value, String> {
         let id = &monitor.id;
-        let spec = monitor.definition().ok_or_else(|| {
+        let mut spec = monitor.definition().ok_or_else(|| {
             format!("monitor {id} has settings that this version does not know; upgrade parallax")
         })?;
-        self.secret_urls.add(id, &spec);
+        if !self.is_for_editing {
+            UrlSecrets::of(id, &spec).hide_in_spec(spec.spec_mut());
+        }
         let mut fields = without_defaults(&spec);
         escape(&mut fields);
         for pointer in spec.secrets().into_keys() {
@@ -66,10 +76,46 @@ impl Definitions {
                 *secret = format!("${{{variable}}}").into();
             }
         }
+        if !self.is_for_editing {
+            self.replace_markers(id, &spec, &mut fields);
+        }
         let mut others = fields.as_object().cloned().unwrap_or_default();
         let url = others.remove("url").unwrap_or_default();
         self.monitors.insert(id.clone(), Definition { url, others });
         Ok(fields)
+    }
+
+    /// Writes a placeholder for each hidden part of a URL, and for each hidden tool argument.
+    fn replace_markers(&mut self, id: &MonitorId, spec: &MonitorSpec, fields: &mut Value) {
+        for pointer in hidden_url_fields(spec) {
+            let Some(Value::String(url)) = fields.pointer_mut(pointer) else {
+                continue;
+            };
+            let mut written = String::new();
+            for piece in url.split_inclusive(HIDDEN) {
+                let Some(before) = piece.strip_suffix(HIDDEN) else {
+                    written += piece;
+                    continue;
+                };
+                let mut field = pointer[1..].to_owned();
+                if let Some(start) = before.strip_suffix('=') {
+                    field.push('_');
+                    field += start.rsplit(['?', '&', '/']).next().unwrap_or_default();
+                }
+                let variable = self.variable(&format!("{SECRET_PREFIX}{id}"), &field);
+                written += &format!("{before}${{{variable}}}");
+            }
+            *url = written;
+        }
+
+        for secret in spec.call_secrets() {
+            let owner = format!("{SECRET_PREFIX}{id}_{}", secret.tool);
+            let name = secret.pointer.rsplit('/').next().unwrap_or_default();
+            let variable = self.variable(&owner, name);
+            if let Some(value) = fields.pointer_mut(&secret.pointer) {
+                *value = format!("${{{variable}}}").into();
+            }
+        }
     }
 
     /// Adds an entry with which `apply` neither changes nor prunes a monitor.
@@ -222,6 +268,36 @@ mod tests {
                 "arguments": { "texts": texts, "<<": { "1": 1.0, "true": [] }, "n": -3 } }],
         });
         assert_round_trip(&spec, Format::ALL);
+    }
+
+    #[test]
+    fn urls_and_arguments_get_placeholders_that_keep_the_stored_secrets() {
+        let spec = json!({
+            "url": "https://x/k0123456789abcdef/mcp?api_key=s3cret&max_tokens=5",
+            "calls": [{ "name": "t", "arguments": { "db": { "password": "s3cret" } } }],
+        });
+        let monitor = monitor("a", &spec);
+        let mut definitions = Definitions::default();
+        let fields = definitions.add(&monitor).unwrap();
+        assert_eq!(
+            fields["url"],
+            "https://x/${MONITOR_SECRET_A_URL}/mcp?api_key=${MONITOR_SECRET_A_URL_API_KEY}&max_tokens=5"
+        );
+        let password = &fields["calls"][0]["arguments"]["db"]["password"];
+        assert_eq!(password, "${MONITOR_SECRET_A_T_PASSWORD}");
+
+        for &format in Format::ALL {
+            let text = &definitions.render(format).unwrap();
+            let name = "export";
+            let variables = Variables::keeping_secrets();
+            let read = file::parse(Source { name, text, format }, &|name| variables.value(name));
+            let (id, mut read) = read.unwrap().monitors.pop().unwrap();
+            let unset = Variables::mark_kept_secrets(&id, &mut read).unwrap();
+            assert_eq!(unset.len(), 3);
+
+            model::internal::keep_url_secrets(&id, &mut read, monitor.spec.known()).unwrap();
+            assert_eq!(Some(&read), monitor.spec.known());
+        }
     }
 
     #[test]

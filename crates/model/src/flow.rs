@@ -169,6 +169,11 @@ fn fill_text(text: &str, captured: &BTreeMap<String, Value>) -> Value {
     Value::String(pieces.collect())
 }
 
+/// Returns whether `text` inserts a captured value.
+pub(crate) fn has_placeholder(text: &str) -> bool {
+    parts(text).iter().any(|part| matches!(part, Part::Name(_)))
+}
+
 enum Part<'a> {
     Text(&'a str),
     Name(&'a str),

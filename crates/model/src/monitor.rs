@@ -2,11 +2,12 @@
 
 mod authorization;
 mod call;
+mod call_secrets;
 pub(crate) mod capabilities;
 mod certificate;
 mod contract;
 mod definition;
-mod diff;
+pub(crate) mod diff;
 mod export;
 pub(crate) mod gate;
 mod id;
@@ -38,6 +39,7 @@ use crate::{CheckId, ConnectTo, EraPolicy, ListKind, Profile, Severity, TargetUr
 
 pub use authorization::{Authorization, Grant};
 pub use call::CallSpec;
+pub use call_secrets::CallSecret;
 pub use contract::{ContractPin, ContractSpec};
 pub use definition::MonitorDefinition;
 pub use diff::FieldChange;

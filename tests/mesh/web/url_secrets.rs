@@ -1,4 +1,4 @@
-//! A key in a monitor's URL, which only the API keys that may edit the monitor can read.
+//! A key in a monitor's URL or tool arguments, which only the API keys that may edit the monitor can read.
 
 use axum::http::{StatusCode, Uri};
 use serde_json::{Value, json};
@@ -13,10 +13,19 @@ use super::{Browser, FORMS, LISTS, RECORDS, add_records, create_key, read};
 const IN_PATH: &str = "fc-0123456789abcdef0123456789abcdef";
 const IN_QUERY: &str = "q9f86d081884c7d659a2feaa0c55ad015";
 const IN_HEALTH: &str = "h2c26b46b68ffc68ff99b453c1d304134";
+const IN_ARGUMENT: &str = "open-sesame-said-ali-baba";
+const PASSPHRASE: &str = "correct-horse-battery-staple";
 const MONITORS: [&str; 2] = ["docs", "walled"];
 
 fn assert_hidden(text: &str, place: &str) {
-    for secret in [IN_PATH, IN_QUERY, IN_HEALTH] {
+    assert_keys_hidden(text, place);
+    for value in [PASSPHRASE, "profile=full"] {
+        assert!(!text.contains(value), "{place} reveals {value}");
+    }
+}
+
+fn assert_keys_hidden(text: &str, place: &str) {
+    for secret in [IN_PATH, IN_QUERY, IN_HEALTH, IN_ARGUMENT] {
         let middle = &secret[4..20];
         let found = text.to_lowercase().find(middle);
         let around = |at: usize| &text[text.floor_char_boundary(at.saturating_sub(120))..at];
@@ -48,7 +57,8 @@ async fn echoing_server() -> String {
 
 fn spec(origin: &str, name: &str) -> Value {
     json!({
-        "url": format!("{origin}/{name}/{IN_PATH}/mcp?apiKey={IN_QUERY}&profile=full"),
+        "url": format!("{origin}/{name}/{IN_PATH}/mcp?apiKey={IN_QUERY}&profile=full&s={PASSPHRASE}"),
+        "calls": [{ "name": "echo", "arguments": { "login": { "password": IN_ARGUMENT } } }],
         "health": { "url": format!("{origin}/health/{IN_HEALTH}") },
         "interval": "10s",
         "labels": { "team": "docs" },
@@ -112,6 +122,7 @@ async fn visit_every_page(coordinator: &Coordinator, key: &str) {
         page.contains(r#"<tr id="monitor-docs">"#)
     };
     assert!(lists_docs("profile").await);
+    assert!(!lists_docs("horse").await);
     assert!(!lists_docs(&IN_PATH[..8]).await);
     assert!(!lists_docs(&IN_QUERY[..8]).await);
 }
@@ -177,7 +188,8 @@ async fn an_export_without_the_key_can_be_applied_again() {
     assert_hidden(&applied.text(), "apply");
 
     let whole = admin.run("export").await.assert_status(0);
-    assert!(whole.stdout.contains(IN_PATH) && whole.stderr.contains(warning));
+    assert_keys_hidden(&whole.text(), "export");
+    assert!(whole.stdout.contains("profile=full"), "{whole:?}");
 
     let (_, key) = create_key(&coordinator, json!({ "name": "ci", "scope": "read" })).await;
     let reader = Cli::local().api(coordinator.bound.http, &key);
@@ -187,11 +199,13 @@ async fn an_export_without_the_key_can_be_applied_again() {
     let exported = reader.run("export").await.assert_status(0);
     assert_hidden(&exported.text(), "export");
 
-    let moved = exported.stdout.replace("profile=full", "profile=other");
+    let moved = exported.stdout.replace("profile=", "other=");
     let admin = admin
+        .file("whole.yaml", &whole.stdout)
         .file("same.yaml", &exported.stdout)
         .file("moved.yaml", &moved);
     let before = read(&coordinator, "monitors/docs").await;
+    admin.run("apply whole.yaml").await.assert_status(0);
     admin.run("apply same.yaml").await.assert_status(0);
     let refused = admin.run("apply moved.yaml").await.assert_status(2);
     assert!(
@@ -202,6 +216,70 @@ async fn an_export_without_the_key_can_be_applied_again() {
     let after = read(&coordinator, "monitors/docs").await;
     assert_eq!(after["generation"], before["generation"]);
     assert_eq!(after["spec"]["url"], spec["url"]);
+
+    let path = "/api/v1/monitors/docs";
+    let shown = send(coordinator.bound.http, &key, "GET", path, "").await;
+    coordinator.put("docs", &shown.json()["spec"]).await;
+    assert_eq!(
+        read(&coordinator, "monitors/docs").await["spec"],
+        before["spec"]
+    );
+
+    let other = Coordinator::start().await;
+    let restore = other.cli().file("whole.yaml", &whole.stdout);
+    restore.run("apply whole.yaml").await.assert_status(2);
+    let restore = restore
+        .env("MONITOR_SECRET_DOCS_URL", IN_PATH)
+        .env("MONITOR_SECRET_DOCS_URL_APIKEY", IN_QUERY)
+        .env("MONITOR_SECRET_DOCS_HEALTH_URL", IN_HEALTH)
+        .env("MONITOR_SECRET_DOCS_ECHO_PASSWORD", IN_ARGUMENT);
+    restore.run("apply whole.yaml").await.assert_status(0);
+    assert_eq!(read(&other, "monitors/docs").await["spec"], before["spec"]);
+}
+
+#[tokio::test]
+async fn no_format_of_probe_or_verify_shows_it() {
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let cli = coordinator.cli();
+    let healthy = format!("{}?apiKey={IN_QUERY}&max_tokens=5", server.url());
+    let failing = format!("{}/{IN_PATH}/mcp?apiKey={IN_QUERY}", echoing_server().await);
+    let call = format!("--call echo --arg text=hi --arg api_key={IN_ARGUMENT}");
+
+    let formats = "human json ndjson junit github gitlab prom nagios sarif";
+    let mut lines = Vec::from_iter(
+        formats
+            .split(' ')
+            .map(|it| format!("probe {failing} -o {it}")),
+    );
+    lines.push(format!("probe {failing} --regions eu -o json"));
+    for format in ["human", "json", "junit", "github"] {
+        let url = format!("{healthy}&format={format}");
+        lines.push(format!("verify {url} {call} --monitor docs -o {format}"));
+    }
+    for line in lines {
+        let output = cli.run(&line).await;
+        assert_keys_hidden(&output.text(), &line);
+        // GitHub's annotations and the line for Nagios have no URL.
+        let has_url = output.stdout.contains("(hidden)");
+        assert!(
+            has_url || line.ends_with("github") || line.ends_with("nagios"),
+            "{output:?}"
+        );
+    }
+
+    let line = format!("probe {healthy} {call} --show-result");
+    let advice = cli.run(&line).await.assert_status(0).stdout;
+    assert_keys_hidden(&advice, &line);
+    let words = Vec::from_iter(advice.split_whitespace()).join(" ");
+    for expected in [
+        "max_tokens=5",
+        r#"--arg api_key="$ARG_API_KEY""#,
+        "set and export ARG_API_KEY to the value after `api_key=`, MCP_URL to the URL",
+    ] {
+        assert!(words.contains(expected), "{advice}");
+    }
 }
 
 #[tokio::test]

@@ -147,7 +147,9 @@ impl<'a> Sender<'a> {
         if change.spec.is_paused() {
             return Err(Error::Unsupported("pausing"));
         }
-        if change.spec.secrets().values().any(Secret::is_hidden) {
+        if change.spec.secrets().values().any(Secret::is_hidden)
+            || !change.spec.hidden_fields().is_empty()
+        {
             return Err(Error::Unsupported("keeping a stored secret"));
         }
         let before = monitors::find(self.api, change.id.as_str()).await?;

@@ -12,6 +12,7 @@ mod maintenance;
 mod names;
 pub(crate) mod report;
 mod resources;
+mod stored_arguments;
 mod url_list;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -202,13 +203,14 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
             .await
             .map_err(Error::Check)?;
     }
-    if !args.dry_run && !losses::confirm(&args.api, &changes).await {
-        let hint = "nothing was applied; `parallax monitor export` writes a file that keeps them";
-        return Err(Error::Variable(hint.to_owned()));
-    }
     let mut secret_urls = SecretUrls::default();
     for change in &changes {
         secret_urls.add(&change.id, &change.spec);
+    }
+    stored_arguments::restore(&args.api, &mut changes).await;
+    if !args.dry_run && !losses::confirm(&args.api, &changes).await {
+        let hint = "nothing was applied; `parallax monitor export` writes a file that keeps them";
+        return Err(Error::Variable(hint.to_owned()));
     }
     secret_urls.warn_saved();
 

@@ -5,6 +5,7 @@ mod assertions;
 mod baseline;
 mod claude;
 pub(crate) mod credential;
+mod error;
 mod expectations;
 mod headers;
 mod load;
@@ -13,6 +14,7 @@ mod options;
 mod progress;
 mod regions;
 mod repeat;
+mod secrets;
 mod session;
 mod setup;
 mod spec;
@@ -25,10 +27,10 @@ use std::sync::Arc;
 
 use dial::Dialer;
 use model::internal::Usage;
-use model::internal::is_old_revision;
+use model::internal::{UrlSecrets, is_old_revision};
 use model::{CheckId, Era, Period, Report, Revision};
 use parking_lot::Mutex;
-use probe::internal::{Extras, Surveyed, Template, TemplateError, run as run_probe};
+use probe::internal::{Extras, Surveyed, Template, run as run_probe};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::Args;
@@ -36,6 +38,7 @@ pub(crate) use args::UsageError;
 pub(crate) use args::parse_calls;
 pub(crate) use assertions::{Assertions, call_fields};
 pub(crate) use baseline::replace;
+pub(crate) use error::Error;
 pub(crate) use options::OptionArgs;
 pub(crate) use progress::Progress;
 use session::Session;
@@ -43,73 +46,10 @@ use setup::{definition, dialer};
 pub(crate) use spec::{Trial, try_monitor};
 
 use crate::human::Circumstances;
-use crate::output::{self, Document, Format, Probed, ReportFile, Run, SaveError};
+use crate::output::{self, Document, Format, Probed, ReportFile, Run};
 use crate::results::{Shown, ToolDetails};
 use crate::style::{self, Canvas};
 use crate::{exit, proxy};
-
-/// An error that prevents a probe from running or its result from being written.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
-    /// The command line is invalid.
-    #[error("{0}")]
-    Usage(#[from] UsageError),
-    /// An option has a value that this build cannot use.
-    #[error("{0}")]
-    Template(#[from] TemplateError),
-    /// A `--header` or `--bearer-file` value is invalid.
-    #[error("{0}")]
-    Header(#[from] headers::HeaderError),
-    /// The OAuth client or token file cannot be used.
-    #[error("{0}")]
-    Credential(#[from] credential::CredentialError),
-    /// The proxy setting is invalid.
-    #[error("{0}")]
-    Proxy(#[from] proxy::ProxySettingError),
-    /// An expectation or the `--flow` file is invalid.
-    #[error("{0}")]
-    Expectations(#[from] expectations::ExpectationError),
-    /// A baseline cannot be read or written.
-    #[error("{0}")]
-    Baseline(#[from] baseline::BaselineError),
-    /// The local DNS or TLS configuration is unusable.
-    #[error("{0}")]
-    Setup(#[from] dial::SetupError),
-    /// A call to the coordinator's API failed.
-    #[error("{0}")]
-    Api(#[from] crate::api::Error),
-    /// The `--save` file cannot be written.
-    #[error("{0}")]
-    Save(#[from] SaveError),
-    /// Writing to stdout failed.
-    #[error("stdout: {0}")]
-    Stdout(#[source] std::io::Error),
-    /// The signal handlers cannot be installed.
-    #[error("signal handlers: {0}")]
-    Signals(#[source] std::io::Error),
-}
-
-impl Error {
-    pub(crate) fn exit_code(&self) -> u8 {
-        match self {
-            Self::Usage(_)
-            | Self::Template(_)
-            | Self::Expectations(expectations::ExpectationError::Fields(_)) => exit::USAGE,
-            Self::Expectations(_) => exit::CONFIG,
-            Self::Baseline(error) => error.exit_code(),
-            Self::Header(error) => error.exit_code(),
-            Self::Credential(error) => error.exit_code(),
-            Self::Proxy(error) => error.exit_code(),
-            // Only an agent's report can show that the target is unhealthy. An API error cannot.
-            Self::Api(error) => match error.exit_code() {
-                exit::UNHEALTHY => exit::UNREACHABLE,
-                code => code,
-            },
-            Self::Setup(_) | Self::Save(_) => exit::CONFIG,
-            Self::Stdout(_) | Self::Signals(_) => exit::INTERNAL,
-        }
-    }
-}
 
 /// Runs `parallax probe`, prints the result and returns the exit status.
 pub(crate) async fn run(args: Args) -> Result<u8, Error> {
@@ -226,6 +166,7 @@ pub(crate) struct Prober {
     era: Arc<Mutex<Option<mcp::EraRecord>>>,
     extras: Extras,
     shown: Shown,
+    secrets: UrlSecrets,
     checks_widgets: bool,
     required_clients: BTreeSet<model::Application>,
     claude_rules: Option<claude::NetworkRules>,
@@ -290,6 +231,7 @@ impl Prober {
             era: Arc::default(),
             extras: template.extras,
             shown,
+            secrets: UrlSecrets::of_probe(&definition),
             checks_widgets: template.checks_widgets,
             required_clients: definition.options.required_clients.clone(),
             claude_rules: claude::NetworkRules::of(&definition, &shared)?,
@@ -331,12 +273,14 @@ impl Prober {
             None
         };
         readings.require_checks(&mut report);
+        secrets::hide_in_report(&mut report, &self.secrets);
 
         let mut document = Document::new(report);
         document.tools = tools;
         document.widgets = widgets;
         document.has_unchecked_widgets = has_unchecked_widgets;
-        document.circumstances.redirect = readings.redirect;
+        document.circumstances.redirect =
+            secrets::hide_in_redirect(readings.redirect, &self.secrets);
         document
     }
 
@@ -352,7 +296,9 @@ impl Prober {
         };
         let Surveyed { survey, .. } = run_probe(&self.dialer, job, &extras, cancel).await;
         self.remember_era(survey.era);
-        self.compare(survey)
+        let mut report = self.compare(survey);
+        secrets::hide_in_report(&mut report, &self.secrets);
+        report
     }
 
     fn remember_era(&self, negotiated: Option<mcp::EraRecord>) {

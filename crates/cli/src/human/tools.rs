@@ -94,7 +94,7 @@ pub(super) fn assert_option(assertion: &Assertion) -> Option<String> {
     shell::option("assert", &written_assertion(assertion))
 }
 
-pub(super) fn paragraph(text: &str, canvas: Canvas) -> String {
+pub(crate) fn paragraph(text: &str, canvas: Canvas) -> String {
     hanging(" ", text, canvas.width)
 }
 

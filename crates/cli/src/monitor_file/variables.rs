@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
+use model::internal::HIDDEN;
 use model::monitor::{FieldChange, Secret};
 use model::{MonitorId, MonitorSpec};
 use serde_json::Value;
 
 /// Prefix of the variables that stand for secrets. If one is not set, the stored secret is kept.
 pub(crate) const SECRET_PREFIX: &str = "MONITOR_SECRET_";
-/// The value of such a variable while the file is parsed, followed by the variable's name. The
+/// The value of such a variable while the file is parsed, followed by its name and `-`. The
 /// parser would reject the redaction marker itself. It is random, so that no stored text contains it.
 static KEPT: LazyLock<String> =
     LazyLock::new(|| format!("kept-{:08x}-", RandomState::new().hash_one(()) >> 32));
@@ -40,7 +41,7 @@ impl Variables {
     pub(crate) fn value(&self, name: &str) -> Option<String> {
         let value = std::env::var(name).ok().filter(|value| !value.is_empty());
         if name.starts_with(SECRET_PREFIX) && (value.is_none() || self.ignores_secret_variables) {
-            return Some(KEPT.clone() + name);
+            return Some(format!("{}{name}-", *KEPT));
         }
         let long = value.as_deref().filter(|text| text.len() >= MIN_HIDDEN_LEN);
         self.used.borrow_mut().extend(long.map(comparable));
@@ -50,19 +51,37 @@ impl Variables {
     /// Replaces each secret whose variable was not set with the redaction marker, which keeps the
     /// stored secret. Returns the names of those variables.
     ///
-    /// Fails if such a variable is used for anything other than a whole secret.
+    /// Fails if such a variable is used for anything other than a whole secret or a part of a URL.
     pub(crate) fn mark_kept_secrets(
         id: &MonitorId,
         spec: &mut MonitorSpec,
     ) -> Result<Vec<String>, String> {
         let mut names = Vec::new();
+        let mut is_kept = |value: &str| {
+            let name = split_name(value.strip_prefix(KEPT.as_str()).unwrap_or_default());
+            let name = name.filter(|(_, rest)| rest.is_empty());
+            names.extend(name.map(|(name, _)| name.to_owned()));
+            name.is_some()
+        };
         for (_, secret) in spec.secrets_mut() {
-            let name = secret.expose().strip_prefix(KEPT.as_str());
-            if let Some(name) = name.filter(|name| name.chars().all(is_name_char)) {
-                names.push(name.to_owned());
+            if is_kept(secret.expose()) {
                 *secret = Secret::hidden();
             }
         }
+        spec.hide_call_secrets(is_kept);
+
+        spec.replace_urls(|url| {
+            let (start, rest) = url.split_once(KEPT.as_str())?;
+            let mut hidden = start.to_owned();
+            for piece in rest.split(KEPT.as_str()) {
+                let (name, after) = split_name(piece)?;
+                names.push(name.to_owned());
+                hidden += HIDDEN;
+                hidden += after;
+            }
+            Some(hidden)
+        });
+
         let Some(name) = Self::unset_secret(&spec.written()) else {
             return Ok(names);
         };
@@ -104,6 +123,11 @@ impl Variables {
             Value::Null | Value::Bool(_) | Value::Number(_) => false,
         }
     }
+}
+
+/// Splits the text after [`KEPT`] into the variable's name and the rest.
+fn split_name(text: &str) -> Option<(&str, &str)> {
+    text.split_once('-')
 }
 
 const fn is_name_char(c: char) -> bool {

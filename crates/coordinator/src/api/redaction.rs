@@ -1,4 +1,4 @@
-//! Hides the credentials in monitors' URLs from the keys that may not edit them.
+//! Hides monitors' query values, and the credentials in their URLs and arguments, from the keys that may not edit them.
 //!
 //! A URL also appears in reports, errors and a server's own words, so the guard redacts whole
 //! responses. A monitor's secrets apply only to the parts that name it. Otherwise one team's URL could

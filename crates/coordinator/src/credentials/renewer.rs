@@ -319,7 +319,8 @@ impl Renewer {
                     TokenRequestResult::Failed
                 };
                 self.credentials.count(result);
-                let hidden = UrlSecrets::of(&id, &managed.monitor.spec).hide(&refusal.detail);
+                let hidden =
+                    UrlSecrets::for_readers(&id, &managed.monitor.spec).hide(&refusal.detail);
                 let detail = hidden.as_deref().unwrap_or(&refusal.detail);
                 tracing::warn!(
                     monitor = %id, reason = %refusal.reason, %detail,

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use api_types::member_facts::MonitorEdit;
 use api_types::monitors::ManagedBy;
 use http::StatusCode;
-use model::internal::hidden_url_fields;
 use model::monitor::FieldError;
 use model::{Monitor, MonitorDefinition, MonitorId};
 use store::{DynStore, Kind, MonitorWrite, Store as _, StoreError};
@@ -115,9 +114,8 @@ impl Registry {
         wanted: &[(MonitorId, MonitorDefinition)],
     ) -> Result<SyncSummary, SyncError> {
         for (id, spec) in wanted {
-            if let Some(pointer) = hidden_url_fields(spec).pop() {
-                let detail =
-                    "has a `(hidden)` part; provide the whole URL, with a variable for its key";
+            if let Some(pointer) = spec.hidden_fields().pop() {
+                let detail = "has a `(hidden)` part; provide the whole value, with a variable for its secret";
                 return Err(SyncError::Invalid(
                     id.clone(),
                     FieldError::new(pointer, detail),

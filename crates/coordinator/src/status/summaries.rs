@@ -191,7 +191,7 @@ impl Summaries {
     /// Adds a monitor or updates its declaration. A new row is stale until its first update.
     pub(crate) fn declare(&self, monitor: &Monitor, now: Ms) {
         let spec = &monitor.spec;
-        let url_secrets = UrlSecrets::of(&monitor.id, spec);
+        let url_secrets = UrlSecrets::for_readers(&monitor.id, spec);
         let declaration = Declaration {
             name: monitor.id.as_str().into(),
             generation: monitor.generation,

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::MonitorSpec;
 use super::secret::HIDDEN;
+use super::url_secrets::UrlSecrets;
 
 /// A field whose value differs between two versions of a monitor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +33,7 @@ impl FieldChange {
 
 impl MonitorSpec {
     /// Returns the fields that differ from `before`, sorted by pointer. A secret that is redacted
-    /// in either spec counts as unchanged.
+    /// in either spec counts as unchanged. The values have no credentials of URLs or tool arguments.
     #[must_use]
     pub fn changes_from(&self, before: &Self) -> Vec<FieldChange> {
         let redacted = |spec: &Self| {
@@ -41,6 +42,18 @@ impl MonitorSpec {
             json
         };
         let mut changes = FieldChange::between(&redacted(before), &redacted(self));
+        if !changes.is_empty() {
+            let [old, new] = [before, self].map(|spec| {
+                let mut shown = spec.clone();
+                UrlSecrets::of_probe(spec).hide_in_spec(&mut shown);
+                redacted(&shown)
+            });
+            for change in &mut changes {
+                change.before = old.pointer(&change.pointer).cloned().unwrap_or_default();
+                change.after = new.pointer(&change.pointer).cloned().unwrap_or_default();
+            }
+        }
+
         let old_secrets = before.secrets();
         for (pointer, new) in self.secrets() {
             let old = old_secrets.get(&pointer);
@@ -58,7 +71,7 @@ impl MonitorSpec {
 }
 
 /// Appends a field name to a JSON Pointer (RFC 6901, section 3).
-pub(super) fn child(pointer: &str, name: &str) -> String {
+pub(crate) fn child(pointer: &str, name: &str) -> String {
     format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"))
 }
 

@@ -78,5 +78,9 @@ fn exported_bytes(definition: &MonitorDefinition, mut fields: Value) -> usize {
     let growth = definition.secrets().into_iter().map(|(pointer, secret)| {
         (PLACEHOLDER_BYTES + pointer.len()).saturating_sub(secret.expose().len())
     });
-    fields.to_string().len() + growth.sum::<usize>()
+    let arguments = definition.call_secrets().into_iter().map(|secret| {
+        let name_len = secret.tool.len() + secret.pointer.len();
+        (PLACEHOLDER_BYTES + name_len).saturating_sub(secret.value.len())
+    });
+    fields.to_string().len() + growth.chain(arguments).sum::<usize>()
 }

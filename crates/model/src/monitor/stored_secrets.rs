@@ -20,23 +20,27 @@ pub fn restore_secrets(
         if !secret.is_hidden() {
             continue;
         }
-        let detail = match (stored.remove(&pointer), moved) {
-            (Some(value), None) => {
-                *secret = value;
-                continue;
-            }
-            (Some(_), Some(field)) => format!(
-                "the stored secret cannot be kept, because changing `{field}` could send it to \
-                 another server; provide the secret again"
-            ),
-            (None, _) => "there is no stored secret to keep; provide the secret".to_owned(),
-        };
-        problems.push(FieldError::new(pointer, detail));
+        match kept(stored.remove(&pointer), moved) {
+            Ok(value) => *secret = value,
+            Err(detail) => problems.push(FieldError::new(pointer, detail)),
+        }
     }
     if problems.is_empty() {
         Ok(())
     } else {
         Err(problems)
+    }
+}
+
+/// Returns the stored secret that a marker stands for, or the reason why it cannot be kept.
+pub(super) fn kept<T>(stored: Option<T>, moved: Option<&str>) -> Result<T, String> {
+    match (stored, moved) {
+        (Some(value), None) => Ok(value),
+        (Some(_), Some(field)) => Err(format!(
+            "the stored secret cannot be kept, because changing `{field}` could send it to \
+             another server; provide the secret again"
+        )),
+        (None, _) => Err("there is no stored secret to keep; provide the secret".to_owned()),
     }
 }
 
@@ -78,7 +82,7 @@ impl MonitorSpec {
     }
 
     /// Returns a field that differs from `stored` and determines which server receives the secrets.
-    fn changed_destination(&self, stored: &Self) -> Option<&'static str> {
+    pub(super) fn changed_destination(&self, stored: &Self) -> Option<&'static str> {
         let [issuer, stored_issuer] =
             [self, stored].map(|spec| spec.authorization.as_ref()?.issuer.as_ref());
         let [token_url, stored_token_url] =

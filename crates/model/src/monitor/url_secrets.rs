@@ -1,4 +1,4 @@
-//! Hides the credentials in a monitor's URLs from readers, and restores them in an edited spec.
+//! Hides the credentials in a monitor's URLs and tool arguments, and restores them in an edited spec.
 
 mod matcher;
 mod ordinary;
@@ -10,7 +10,12 @@ use super::{FieldError, MonitorId, MonitorSpec};
 use crate::TargetUrl;
 use crate::response::{is_random, url_secrets};
 use matcher::Pattern;
-use ordinary::{is_versioned_name, names_credential};
+use ordinary::{is_part_of_arn, is_versioned_name, names_credential};
+
+/// Text of this length is hidden wherever it appears, even if it has only letters.
+const MIN_PASSPHRASE_LEN: usize = 16;
+/// Maximum number of arguments that are searched for in text. Each costs a search.
+const MAX_SEARCHED_ARGUMENTS: usize = 64;
 
 /// A field of a monitor that holds a URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +73,7 @@ impl UrlField {
         Some(())
     }
 
-    fn patterns(self, id: &MonitorId, spec: &MonitorSpec) -> Vec<Pattern> {
+    fn patterns(self, id: Option<&MonitorId>, spec: &MonitorSpec) -> Vec<Pattern> {
         let Some(url) = self.get(spec).and_then(|url| url.parse::<TargetUrl>().ok()) else {
             return Vec::new();
         };
@@ -81,6 +86,12 @@ impl UrlField {
         };
 
         let mut secrets = url_secrets(&url);
+        let named = pairs.iter().filter(|(name, _)| names_credential(name));
+        secrets.extend(named.map(|(_, value)| value.clone().into_owned()));
+        // A query can consist of only a key.
+        let bare = pairs.iter().filter(|(_, value)| value.is_empty());
+        secrets.extend(bare.map(|(name, _)| name.clone().into_owned()));
+        secrets.retain(|secret| !is_part_of_arn(secret, url.as_url().path()));
         secrets.retain(|secret| {
             name_of(secret).is_some() || is_random(secret) && !is_versioned_name(secret)
         });
@@ -93,7 +104,7 @@ impl UrlField {
 
         let mut patterns = Vec::new();
         for secret in &secrets {
-            if Pattern::is_distinctive(secret) {
+            if is_recognisable(secret) {
                 patterns.push(Pattern::anywhere(secret));
             } else {
                 let own = pairs.iter().filter(|(_, value)| value == secret);
@@ -103,13 +114,47 @@ impl UrlField {
         }
         patterns
     }
+
+    /// Returns a pattern for every query value. A runbook has none, so that readers can open it.
+    fn query_patterns(self, id: &MonitorId, spec: &MonitorSpec) -> Vec<Pattern> {
+        if self == Self::Runbook {
+            return Vec::new();
+        }
+        let url = self.get(spec).unwrap_or_default();
+        let (_, query) = url.split_once('?').unwrap_or_default();
+
+        let mut patterns = Vec::new();
+        for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+            if value.is_empty() || value == HIDDEN {
+                continue;
+            }
+            patterns.push(Pattern::parameter(name, value));
+            // JSON escapes a backslash, which a query may contain.
+            patterns.push(Pattern::parameter(name, &value.replace('\\', r"\\")));
+            let is_name = is_versioned_name(value) || is_named(value, Some(id), spec);
+            if value.len() >= MIN_PASSPHRASE_LEN && !is_name {
+                patterns.push(Pattern::anywhere(value));
+            }
+        }
+        patterns
+    }
+}
+
+/// Returns whether a secret can be told from ordinary text without its name.
+fn is_recognisable(secret: &str) -> bool {
+    Pattern::is_distinctive(secret) || secret.len() >= MIN_PASSPHRASE_LEN
+}
+
+/// Returns whether `text` is a part of the monitor's name, or the value of a label.
+fn is_named(text: &str, id: Option<&MonitorId>, spec: &MonitorSpec) -> bool {
+    let is_label = spec.labels.values().any(|value| value == text);
+    is_label || id.is_some_and(|id| id.as_str().contains(text))
 }
 
 /// Returns whether random-looking text is also the monitor's name or a label, as in
 /// `/payments-service-v2/mcp`. Hiding it would make the monitor unusable for readers.
-fn is_published(text: &str, id: &MonitorId, spec: &MonitorSpec) -> bool {
-    let is_label = spec.labels.values().any(|value| value == text);
-    is_random(text) && (is_label || id.as_str().contains(text))
+fn is_published(text: &str, id: Option<&MonitorId>, spec: &MonitorSpec) -> bool {
+    is_random(text) && is_named(text, id, spec)
 }
 
 /// Returns whether a credential in `url` has been replaced with `(hidden)`.
@@ -118,7 +163,7 @@ pub fn has_hidden_part(url: &str) -> bool {
     url.contains(HIDDEN) || url.contains("%28hidden%29")
 }
 
-/// The credentials in the URLs of one monitor.
+/// The credentials in the URLs and tool arguments of one monitor or probe.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct UrlSecrets(Vec<Pattern>);
 
@@ -129,17 +174,41 @@ impl std::fmt::Debug for UrlSecrets {
 }
 
 impl UrlSecrets {
-    /// Finds the credentials in every URL field of a monitor.
+    /// Finds the credentials of a monitor.
     #[must_use]
     pub fn of(id: &MonitorId, spec: &MonitorSpec) -> Self {
+        Self::find(Some(id), spec, Vec::new())
+    }
+
+    /// Finds the credentials of a probe, which has no name.
+    #[must_use]
+    pub fn of_probe(spec: &MonitorSpec) -> Self {
+        Self::find(None, spec, Vec::new())
+    }
+
+    /// Finds what is hidden from those who may not edit a monitor: its credentials, and every query
+    /// value.
+    #[must_use]
+    pub fn for_readers(id: &MonitorId, spec: &MonitorSpec) -> Self {
         let fields = UrlField::ALL.into_iter();
-        let mut patterns = Vec::from_iter(fields.flat_map(|field| field.patterns(id, spec)));
+        let values = fields.flat_map(|field| field.query_patterns(id, spec));
+        Self::find(Some(id), spec, values.collect())
+    }
+
+    fn find(id: Option<&MonitorId>, spec: &MonitorSpec, mut patterns: Vec<Pattern>) -> Self {
+        let fields = UrlField::ALL.into_iter();
+        patterns.extend(fields.flat_map(|field| field.patterns(id, spec)));
+
+        let arguments = spec.call_secrets().into_iter().map(|secret| secret.value);
+        let searched = arguments.filter(|secret| is_recognisable(secret));
+        patterns.extend(searched.take(MAX_SEARCHED_ARGUMENTS).map(Pattern::anywhere));
+
         patterns.sort();
         patterns.dedup();
         Self(patterns)
     }
 
-    /// Returns whether the URLs hold no credential.
+    /// Returns whether there is nothing to hide in text.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -159,13 +228,40 @@ impl UrlSecrets {
     pub fn hide(&self, text: &str) -> Option<String> {
         matcher::replace(text, &self.0, HIDDEN)
     }
+
+    /// Replaces the credentials in `url` with `(hidden)`.
+    pub fn hide_in_url(&self, url: &mut TargetUrl) {
+        let Some(hidden) = self.hide(url.as_url().as_str()) else {
+            return;
+        };
+        // The marker can make a URL too long.
+        let short = |_| format!("{}/{HIDDEN}", url.origin()).parse();
+        if let Ok(hidden) = hidden.parse().or_else(short) {
+            *url = hidden;
+        }
+    }
+
+    /// Replaces the credentials in the URLs and tool arguments of `spec` with `(hidden)`.
+    pub fn hide_in_spec(&self, spec: &mut MonitorSpec) {
+        for field in UrlField::ALL {
+            let hidden = field.get(spec).and_then(|url| self.hide(url));
+            if let Some(hidden) = hidden
+                && field.set(spec, &hidden).is_none()
+            {
+                // The marker has made the URL too long.
+                let short = format!("{}/{HIDDEN}", spec.url.origin());
+                field.set(spec, &short);
+            }
+        }
+        spec.hide_call_secrets(|_| true);
+    }
 }
 
 /// Returns the JSON Pointer of each URL that holds a credential.
 #[must_use]
 pub fn secret_url_fields(id: &MonitorId, spec: &MonitorSpec) -> Vec<&'static str> {
     let fields = UrlField::ALL.into_iter();
-    let secret = fields.filter(|field| !field.patterns(id, spec).is_empty());
+    let secret = fields.filter(|field| !field.patterns(Some(id), spec).is_empty());
     secret.map(UrlField::pointer).collect()
 }
 
@@ -177,36 +273,55 @@ pub fn hidden_url_fields(spec: &MonitorSpec) -> Vec<&'static str> {
     hidden.map(UrlField::pointer).collect()
 }
 
-/// Replaces the credentials in a monitor's URLs with `(hidden)`.
+/// Replaces everything that readers may not see in a monitor with `(hidden)`.
 pub fn hide_url_secrets(id: &MonitorId, spec: &mut MonitorSpec) {
-    let secrets = UrlSecrets::of(id, spec);
-    for field in UrlField::ALL {
-        let hidden = field.get(spec).and_then(|url| secrets.hide(url));
-        if let Some(hidden) = hidden
-            && field.set(spec, &hidden).is_none()
-        {
-            // The marker has made the URL too long.
-            let short = format!("{}/{HIDDEN}", spec.url.origin());
-            field.set(spec, &short);
+    UrlSecrets::for_readers(id, spec).hide_in_spec(spec);
+}
+
+impl MonitorSpec {
+    /// Replaces each URL for which `replacement` returns a valid one.
+    pub fn replace_urls(&mut self, mut replacement: impl FnMut(&str) -> Option<String>) {
+        for field in UrlField::ALL {
+            if let Some(url) = field.get(self).and_then(&mut replacement) {
+                field.set(self, &url);
+            }
         }
+    }
+
+    /// Returns the JSON Pointer of each URL and tool argument whose credential is hidden.
+    #[must_use]
+    pub fn hidden_fields(&self) -> Vec<String> {
+        let urls = hidden_url_fields(self).into_iter().map(str::to_owned);
+        let secrets = self.call_secrets().into_iter();
+        let hidden = secrets.filter(|secret| secret.value == HIDDEN);
+        urls.chain(hidden.map(|secret| secret.pointer)).collect()
     }
 }
 
-/// Replaces each URL that has a hidden credential with the stored URL.
+/// Replaces each URL and tool argument that has a hidden credential with the stored one.
 ///
 /// # Errors
-/// Returns an error for each such URL that also differs from the stored one in another way.
+/// Returns an error for each such URL that also differs from the stored one in another way, and for
+/// each such argument that is not stored or would go to another server.
 pub fn keep_url_secrets(
     id: &MonitorId,
     edited: &mut MonitorSpec,
     stored: Option<&MonitorSpec>,
 ) -> Result<(), Vec<FieldError>> {
-    if hidden_url_fields(edited).is_empty() {
+    if edited.hidden_fields().is_empty() {
         return Ok(());
     }
-    let mut shown = stored.cloned();
-    if let Some(shown) = &mut shown {
-        hide_url_secrets(id, shown);
+    // An export hides less than a reader's view does.
+    let mut views = Vec::new();
+    if let Some(stored) = stored {
+        for secrets in [
+            UrlSecrets::of(id, stored),
+            UrlSecrets::for_readers(id, stored),
+        ] {
+            let mut view = stored.clone();
+            secrets.hide_in_spec(&mut view);
+            views.push(view);
+        }
     }
 
     let mut problems = Vec::new();
@@ -216,7 +331,7 @@ pub fn keep_url_secrets(
         };
         let url = url.replace("%28hidden%29", HIDDEN);
         let known = stored.and_then(|stored| field.get(stored));
-        let is_unchanged = shown.as_ref().and_then(|shown| field.get(shown)) == Some(&url);
+        let is_unchanged = views.iter().any(|view| field.get(view) == Some(&url));
 
         let detail = match known {
             Some(known) if is_unchanged || field.get(edited) == Some(known) => {
@@ -229,6 +344,7 @@ pub fn keep_url_secrets(
         let detail = format!("has a `{HIDDEN}` part, but {detail}; provide the whole URL");
         problems.push(FieldError::new(field.pointer(), detail));
     }
+    problems.extend(edited.keep_call_secrets(stored));
 
     if problems.is_empty() {
         Ok(())

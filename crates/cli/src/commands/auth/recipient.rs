@@ -167,7 +167,7 @@ fn uses_login(monitor: &Monitor) -> bool {
 
 /// Returns the monitor's definition with the `token_set` grant in place of its credential.
 fn switch_to_login(monitor: &Monitor) -> Result<MonitorDefinition, String> {
-    let mut fields = Definitions::default().add(monitor)?;
+    let mut fields = Definitions::for_editing().add(monitor)?;
     fields["name"] = json!(monitor.id);
     fields["authorization"] = json!({ "grant": Grant::TokenSet });
     settings::unset(&mut fields, "headers.Authorization");

@@ -164,7 +164,7 @@ impl<'a> Edit<'a> {
 
     /// Returns the current definition with the options applied.
     fn parse_options(&self) -> Result<(MonitorId, MonitorDefinition), Error> {
-        let fields = Definitions::default().add(&self.current);
+        let fields = Definitions::for_editing().add(&self.current);
         let mut fields = fields.map_err(Error::Conflict)?;
         for field in &self.args.unset {
             if !settings::unset(&mut fields, field) {
@@ -186,7 +186,7 @@ impl<'a> Edit<'a> {
     }
 
     async fn with_editor(&self) -> Result<(), Error> {
-        let mut definitions = Definitions::default();
+        let mut definitions = Definitions::for_editing();
         definitions.add(&self.current).map_err(Error::Conflict)?;
         let session = Session {
             command: format!("parallax monitor edit {}", self.current.id),

@@ -171,7 +171,6 @@ fn write(
         );
     }
     note_secrets(definitions);
-    definitions.secret_urls.warn_exported();
     Ok(())
 }
 

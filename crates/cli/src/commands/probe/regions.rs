@@ -144,9 +144,10 @@ impl Session<'_> {
         let Some(response) = self.cancel.run_until_cancelled(response).await else {
             return Ok(None);
         };
-        let probe: RegionalProbe = response?
+        let mut probe: RegionalProbe = response?
             .parse()
             .map_err(|_| api::Error::UnexpectedResponse("reports that this version can read"))?;
+        super::secrets::hide_in_regional(&mut probe, &self.request.secrets);
         let (code, regional) = self.evaluator.evaluate(probe);
         Ok(Some(Evaluated { regional, code }))
     }

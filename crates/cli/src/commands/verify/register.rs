@@ -3,6 +3,7 @@
 use api_types::apply::ApplyRequest;
 use api_types::monitors::{ManagedBy, Monitor, PutChange};
 use http::StatusCode;
+use model::internal::UrlSecrets;
 use model::{MonitorId, MonitorSpec};
 use serde_json::{Value, json};
 
@@ -40,7 +41,7 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     let variables = Variables::keeping_secrets();
     let before = current
         .as_ref()
-        .map(|current| Definitions::default().add(current));
+        .map(|current| Definitions::for_editing().add(current));
     let before = before.transpose().map_err(Error::Conflict)?;
     let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
     fields["url"] = url(args);
@@ -69,6 +70,7 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
              --monitor-header or --monitor-set authorization=…"
         ));
     }
+    let secrets = UrlSecrets::of_probe(&spec);
     let mut options = ApplyRequest::default();
     options.dry_run = args.dry_run;
     let change = Change {
@@ -87,6 +89,7 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     };
     let warnings = applied.warnings.iter();
     let warnings = warnings.map(|it| format!("{}: {}", text(&it.pointer), prose(&it.detail)));
+    let warnings = warnings.map(|warning| secrets.hide(&warning).unwrap_or(warning));
     registered.warnings.extend(warnings);
     Ok(registered)
 }

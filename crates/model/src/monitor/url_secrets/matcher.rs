@@ -10,6 +10,9 @@ const MIN_DISTINCTIVE_LEN: usize = 8;
 /// A shorter part of a secret could be the end of an ordinary word.
 const MIN_PART_LEN: usize = 6;
 
+/// The parts of a longer secret are not searched for, because the cost grows with its square.
+const MAX_CUT_LEN: usize = 2048;
+
 /// Marks where a text was cut.
 const ELLIPSIS: &[u8] = "…".as_bytes();
 
@@ -49,7 +52,7 @@ impl Pattern {
 
     /// Finds the parts of the secret that an excerpt has left before or after an ellipsis.
     fn find_cut(&self, text: &[u8]) -> Vec<Range<usize>> {
-        if self.name_len > 0 {
+        if self.name_len > 0 || self.text.len() > MAX_CUT_LEN {
             return Vec::new();
         }
 

@@ -1,17 +1,47 @@
 //! Recognises the ordinary parts of a URL that resemble a credential. Hiding them would break the
 //! scripts that read the URL.
 
+use crate::argument_secrets::{is_arn, is_credential_name};
 use crate::header::is_credential;
 
-/// The names that contain `auth` or `key` only by chance.
-const ORDINARY_NAMES: [&str; 4] = ["author", "authors", "keyword", "keywords"];
+/// The words before `key` or `token` in the name of an identifier.
+const IDENTIFIED: [&str; 15] = [
+    "cache",
+    "continuation",
+    "group",
+    "idempotency",
+    "issue",
+    "max",
+    "next",
+    "object",
+    "page",
+    "partition",
+    "primary",
+    "project",
+    "sort",
+    "space",
+    "ticket",
+];
 /// A longer run of letters is probably generated.
 const MAX_WORD_BYTES: usize = 14;
 
-/// Returns whether a query parameter's name suggests that its value is a credential.
+/// Returns whether a query parameter's name suggests that its value is a credential. Unlike that of
+/// a tool argument, it may be any `key` or `token` that is not known to be an identifier.
 pub(super) fn names_credential(name: &str) -> bool {
-    let is_ordinary = |ordinary: &&str| ordinary.eq_ignore_ascii_case(name);
-    is_credential(name) && !ORDINARY_NAMES.iter().any(is_ordinary)
+    let letters = name.chars().filter(char::is_ascii_alphabetic);
+    let name = String::from_iter(letters).to_ascii_lowercase();
+
+    let endings = ["key", "token", "auth", "cookie"].into_iter();
+    let mut owners = endings.filter_map(|ending| name.strip_suffix(ending));
+    is_credential_name(&name) || owners.any(|owner| !IDENTIFIED.contains(&owner))
+}
+
+/// Returns whether `text` is an ARN, or the segment that follows one in `path`, as in
+/// `arn:…:runtime/NAME`.
+pub(super) fn is_part_of_arn(text: &str, path: &str) -> bool {
+    let is_encoded_arn = |text: &str| is_arn(&text.to_ascii_lowercase().replace("%3a", ":"));
+    let mut pairs = path.split('/').zip(path.split('/').skip(1));
+    is_encoded_arn(text) || pairs.any(|(parent, segment)| segment == text && is_arn(parent))
 }
 
 /// Returns whether `text` is a name with a version, such as `customer-support-v2`, or a dated

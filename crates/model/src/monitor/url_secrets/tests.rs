@@ -13,7 +13,7 @@ fn spec(fields: Value) -> MonitorSpec {
 }
 
 fn hidden(mut spec: MonitorSpec) -> MonitorSpec {
-    hide_url_secrets(&id(), &mut spec);
+    UrlSecrets::of(&id(), &spec).hide_in_spec(&mut spec);
     spec
 }
 
@@ -63,6 +63,9 @@ fn shows_versioned_names_and_searches_but_nothing_that_could_be_a_key() {
         "/internal_billing_tools_v12",
         "/mcp?api-version=2025-01-01-preview",
         "/mcp?author=ada&Keywords=tls",
+        "/mcp?max_tokens=100&issue_key=OPS-1&auth_mode=none",
+        "/runtimes/arn%3Aaws%3Abedrock-agentcore%3Aeu-west-1%3A123456789012%3Aruntime%2Fa-1/mcp",
+        "/arn:aws:bedrock-agentcore:eu-west-1:123456789012:runtime/docs_agent-Ab3dEf9hIj/mcp",
     ] {
         assert!(!has_secret(path), "{path}");
     }
@@ -75,6 +78,9 @@ fn shows_versioned_names_and_searches_but_nothing_that_could_be_a_key() {
         "/2025-01-01-9f86d081/mcp",
         "/mcp?token=customer-support-v2",
         "/mcp?authorization=ada",
+        "/mcp?exaApiKey=ada",
+        "/mcp?pwd=ada",
+        &format!("/mcp?{KEY}"),
         "/mcp?author=ada&key=ada",
         &format!("/mcp?author={KEY}"),
         &format!("/{KEY}-v2/mcp"),
@@ -180,4 +186,41 @@ fn hides_what_an_excerpt_leaves_of_a_key() {
     ] {
         assert_eq!(secrets.hide(&text).as_deref(), shown, "{text}");
     }
+}
+
+#[test]
+fn readers_see_no_query_value_and_no_credential_argument() {
+    let fields = |passphrase: &str, number: &str, password: &str| {
+        spec(json!({
+            "url": format!("https://a.test/mcp?s={passphrase}&n={number}&empty="),
+            "runbook": "https://wiki.test/view?pageId=7",
+            "calls": [{ "name": "t", "arguments": { "db": { "password": password }, "q": "a" } }],
+        }))
+    };
+    let stored = fields("correct-horse-battery-staple", "%FF", "abc");
+
+    let mut shown = stored.clone();
+    hide_url_secrets(&id(), &mut shown);
+    assert_eq!(shown, fields(HIDDEN, HIDDEN, HIDDEN));
+    let echo = UrlSecrets::for_readers(&id(), &stored).hide("bad correct-horse-battery-staple");
+    assert_eq!(echo.as_deref(), Some("bad (hidden)"));
+
+    for mut edited in [shown, hidden(stored.clone())] {
+        assert_eq!(keep_url_secrets(&id(), &mut edited, Some(&stored)), Ok(()));
+        assert_eq!(edited, stored);
+    }
+}
+
+#[test]
+fn a_change_of_a_credential_is_listed_without_its_values() {
+    let fields = |key: &str| {
+        spec(json!({
+            "url": format!("https://a.test/mcp?api_key={key}"),
+            "calls": [{ "name": "t", "arguments": { "token": key } }],
+        }))
+    };
+
+    let changes = fields("s3cret-new").changes_from(&fields("s3cret-old"));
+    assert_eq!(changes.len(), 2);
+    assert!(!json!(changes).to_string().contains("s3cret"));
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api_types::probes::ProbeRequest;
 use model::Period;
-use model::internal::Usage;
+use model::internal::{UrlSecrets, Usage};
 use model::monitor::Secret;
 use probe::internal::Template;
 
@@ -24,6 +24,8 @@ pub(in crate::commands::probe) struct Request {
     pub(super) body: ProbeRequest,
     /// The timeout that the coordinator is given.
     pub(super) time: Duration,
+    /// What is hidden in the results.
+    pub(super) secrets: UrlSecrets,
 }
 
 impl Request {
@@ -56,7 +58,12 @@ impl Request {
             timeout: u64::try_from(time.as_millis()).ok().map(Period::millis),
             spec: definition.written(),
         };
-        Ok(Self { body, time })
+        let secrets = UrlSecrets::of_probe(&definition);
+        Ok(Self {
+            body,
+            time,
+            secrets,
+        })
     }
 }
 
@@ -94,11 +101,10 @@ async fn credentials(args: &Args, template: &Template) -> Result<BTreeMap<String
     }
     let mut values_by_name = BTreeMap::new();
     for (name, value) in &all {
-        let text = value.to_str().map_err(|_| {
+        let text = str::from_utf8(value.as_bytes()).map_err(|_| {
             UsageError::Mesh(
                 "--header",
-                "the value contains non-ASCII or control characters, which cannot be sent \
-                 to agents",
+                "the value is not valid UTF-8, so it cannot be sent to agents",
             )
         })?;
         let known = values_by_name.insert(name.to_string(), Secret::new(text));
