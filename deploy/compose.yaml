@@ -37,6 +37,7 @@ x-replica: &replica
   networks: [eu, us, ap, sa, database]
   mem_limit: 4g
   depends_on:
+    cluster-keys: {condition: service_completed_successfully}
     postgres: {condition: service_healthy}
 
 x-replica-settings: &replica-settings

@@ -3,7 +3,7 @@
 mod startup;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use deadpool::managed::{Manager, Metrics, RecycleError, RecycleResult};
@@ -17,14 +17,13 @@ use tokio::time::timeout;
 use tokio_postgres::config::{SslMode, SslNegotiation};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect as _, TlsStream as _};
 use tokio_postgres::{AsyncMessage, Client};
-use tokio_postgres_rustls::MakeRustlsConnect;
 
 use self::startup::{Negotiated, Observed, Socket, Startup};
 use crate::DatabaseUrl;
 use crate::database_url::Host;
 use crate::error::SqlError;
 use crate::sql::{Columns as _, sql};
-use crate::tls::Mode;
+use crate::tls::{Mode, Tls};
 
 /// The protocol's `SSLRequest` message.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
@@ -46,7 +45,7 @@ pub(crate) struct Session {
 pub(crate) struct Connector {
     pub(crate) url: DatabaseUrl,
     pub(crate) host: Host,
-    pub(crate) tls: MakeRustlsConnect,
+    pub(crate) tls: Arc<Tls>,
     /// The address that last accepted a connection. It is tried first, so that only one connection
     /// waits for an address that drops packets.
     pub(crate) working: Arc<Mutex<Option<SocketAddr>>>,
@@ -133,17 +132,17 @@ impl Connector {
 
     async fn connect_to(&self, address: SocketAddr) -> Result<Session, SqlError> {
         let mut socket = self.open(address).await.map_err(SqlError::network)?;
-        if !self.negotiate(&mut socket).await? {
+        let ip = address.ip();
+        if !self.negotiate(&mut socket, ip).await? {
             return self.start(Box::new(socket), None).await;
         }
-        let (mut tls, name) = (self.tls.clone(), &self.host.name);
-        let handshake = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, name);
-        let handshake = handshake.map_err(SqlError::tls)?;
+        let (mut tls, name) = (self.tls.connector(ip)?, &self.host.name);
+        let Ok(handshake) = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, name);
         let socket = handshake.connect(socket).await.map_err(|error| {
             let kinds = [io::ErrorKind::InvalidData, io::ErrorKind::InvalidInput];
             let message = format!("the TLS handshake failed: {error}");
             if kinds.contains(&error.kind()) {
-                SqlError::tls(message)
+                self.tls.error(ip, message)
             } else {
                 SqlError::network(message)
             }
@@ -166,8 +165,8 @@ impl Connector {
     }
 
     /// Returns whether a TLS handshake follows.
-    async fn negotiate(&self, socket: &mut TcpStream) -> Result<bool, SqlError> {
-        let mode = self.url.tls.mode();
+    async fn negotiate(&self, socket: &mut TcpStream, ip: IpAddr) -> Result<bool, SqlError> {
+        let mode = self.tls.mode(ip);
         if mode == Mode::Disable || self.url.tls.is_direct {
             return Ok(mode != Mode::Disable);
         }
@@ -176,7 +175,7 @@ impl Connector {
         match socket.read_u8().await.map_err(SqlError::network)? {
             b'S' => Ok(true),
             b'N' if mode == Mode::Prefer => Ok(false),
-            b'N' => Err(SqlError::tls("the server does not support TLS")),
+            b'N' => Err(self.tls.error(ip, "the server does not support TLS")),
             _ => Err(SqlError::network("the server rejected the connection")),
         }
     }

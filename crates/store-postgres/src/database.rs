@@ -14,6 +14,7 @@ use tokio_postgres::{Client, Row};
 use crate::connector::Connector;
 use crate::error::SqlError;
 use crate::sql::{Statement, sql};
+use crate::tls::Tls;
 use crate::{DatabaseUrl, OpenError};
 
 /// The client's time limit for a round trip. It is above the server's limit, whose error is more
@@ -51,11 +52,12 @@ impl Database {
         size: usize,
         timeout: Duration,
     ) -> Result<Self, OpenError> {
-        let (tls, notifications) = (url.tls.connector()?, Arc::<Notify>::default());
+        let tls = Arc::new(Tls::new(url.tls.clone())?);
+        let notifications = Arc::<Notify>::default();
         let connectors = url.hosts.iter().map(|host| Connector {
             url: url.clone(),
             host: host.clone(),
-            tls: tls.clone(),
+            tls: Arc::clone(&tls),
             working: Arc::default(),
             notifications: Arc::clone(&notifications),
         });

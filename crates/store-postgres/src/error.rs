@@ -113,6 +113,8 @@ enum Cause {
     Network,
     /// The TLS handshake failed.
     Tls,
+    /// The server cannot be verified, which a URL without `sslmode` requires.
+    DefaultTls,
     /// The client cannot continue, for example because the server requires a password.
     Client,
     /// The result does not fit the statement, because the schema was modified.
@@ -136,6 +138,13 @@ impl SqlError {
         }
     }
 
+    pub(crate) fn default_tls(message: impl fmt::Display) -> Self {
+        Self {
+            message: message.to_string(),
+            cause: Cause::DefaultTls,
+        }
+    }
+
     pub(crate) fn client(message: impl fmt::Display) -> Self {
         Self {
             message: message.to_string(),
@@ -155,7 +164,7 @@ impl SqlError {
     pub(crate) fn code(&self) -> Option<&str> {
         match &self.cause {
             Cause::Server(error) => Some(error.code().code()),
-            Cause::Network | Cause::Tls | Cause::Client | Cause::Result => None,
+            Cause::Network | Cause::Tls | Cause::DefaultTls | Cause::Client | Cause::Result => None,
         }
     }
 
@@ -197,6 +206,12 @@ impl SqlError {
             Cause::Tls => {
                 Some("check sslmode and sslrootcert in the URL, and the server's certificate")
             }
+            Cause::DefaultTls => Some(
+                "a URL without sslmode requires verified TLS, except on loopback; either give the \
+                 server a certificate for this host name and set sslrootcert in the URL to the file \
+                 of its CA, or skip the verification with sslmode=require (encrypted) or \
+                 sslmode=disable (plain text)",
+            ),
             Cause::Client => Some(CREDENTIALS),
             Cause::Server(error) => match error.code().code() {
                 "28000" | "28P01" => Some(CREDENTIALS),

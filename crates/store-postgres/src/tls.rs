@@ -1,8 +1,10 @@
 //! TLS with the meaning that libpq gives to `sslmode`, `sslrootcert`, `sslcert` and `sslkey`.
+//! Unlike in libpq, the default is `verify-full` for every connection that leaves the host.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -18,6 +20,7 @@ use x509::internal::{
 
 use crate::OpenError;
 use crate::database_url::invalid;
+use crate::error::SqlError;
 
 /// The value of `sslmode`, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +53,8 @@ impl FromStr for Mode {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TlsSettings {
     pub(crate) mode: Option<Mode>,
+    /// Whether the default mode must be at least `require`.
+    pub(crate) is_required: bool,
     /// A PEM file of trusted CA certificates, or the word `system`.
     pub(crate) roots: Option<PathBuf>,
     pub(crate) certificate: Option<PathBuf>,
@@ -66,13 +71,29 @@ pub(crate) struct TlsSettings {
 }
 
 impl TlsSettings {
-    pub(crate) fn mode(&self) -> Mode {
-        let default = if self.names_system_roots() {
-            Mode::VerifyFull
+    /// Returns the mode of a connection to `address`.
+    fn mode_for(&self, address: IpAddr) -> Mode {
+        if address.to_canonical().is_loopback() {
+            self.mode()
         } else {
-            Mode::Prefer
-        };
-        self.mode.unwrap_or(default)
+            self.mode.unwrap_or(Mode::VerifyFull)
+        }
+    }
+
+    /// Returns the weakest mode that the URL allows, which is the mode on loopback.
+    fn mode(&self) -> Mode {
+        match self.mode {
+            Some(mode) => mode,
+            None if self.names_system_roots() => Mode::VerifyFull,
+            None if self.is_required => Mode::Require,
+            None => Mode::Prefer,
+        }
+    }
+
+    /// Applies `ssl=true` or `requiressl=1`. They weaken neither an earlier `sslmode` nor the default.
+    pub(crate) fn require(&mut self) {
+        self.mode = self.mode.map(|mode| mode.max(Mode::Require));
+        self.is_required = true;
     }
 
     fn names_system_roots(&self) -> bool {
@@ -116,8 +137,8 @@ impl TlsSettings {
     }
 
     /// Reads the certificate files and returns a connector.
-    pub(crate) fn connector(&self) -> Result<MakeRustlsConnect, OpenError> {
-        let mut config = self.client_config()?;
+    fn connector(&self, mode: Mode) -> Result<MakeRustlsConnect, OpenError> {
+        let mut config = self.client_config(mode)?;
         config.enable_sni = !self.omits_name;
         if self.is_direct {
             config.alpn_protocols = vec![b"postgresql".to_vec()];
@@ -125,11 +146,11 @@ impl TlsSettings {
         Ok(MakeRustlsConnect::new(config))
     }
 
-    fn client_config(&self) -> Result<ClientConfig, OpenError> {
+    fn client_config(&self, mode: Mode) -> Result<ClientConfig, OpenError> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let verifier = Verifier {
-            roots: self.load_roots()?,
-            checks_name: self.mode() == Mode::VerifyFull,
+            roots: self.load_roots(mode)?,
+            checks_name: mode == Mode::VerifyFull,
             algorithms: provider.signature_verification_algorithms,
         };
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
@@ -157,9 +178,9 @@ impl TlsSettings {
     }
 
     /// Returns the trusted CAs, or `None` if the server's certificate is not to be verified.
-    fn load_roots(&self) -> Result<Option<Trusted>, OpenError> {
+    fn load_roots(&self, mode: Mode) -> Result<Option<Trusted>, OpenError> {
         let file = self.roots.as_deref().filter(|_| !self.names_system_roots());
-        let certificates = match (self.mode(), file) {
+        let certificates = match (mode, file) {
             (Mode::Disable, _) | (Mode::Prefer | Mode::Require, None) => return Ok(None),
             (_, Some(file)) => read_certificates("sslrootcert", file)?,
             (Mode::VerifyCa | Mode::VerifyFull, None) => {
@@ -173,6 +194,59 @@ impl TlsSettings {
             ));
         }
         Ok(Some(trusted))
+    }
+}
+
+/// Chooses the TLS of each connection by its address, because a URL can list several hosts and a
+/// name can resolve to any address.
+pub(crate) struct Tls {
+    settings: TlsSettings,
+    /// The connector for [`TlsSettings::mode`].
+    configured: MakeRustlsConnect,
+    /// The connector for the stricter default. It is created on first use, so that a database on
+    /// loopback needs no CA certificates.
+    verifying: OnceLock<Result<MakeRustlsConnect, String>>,
+}
+
+impl Tls {
+    /// Reads the certificate files.
+    pub(crate) fn new(settings: TlsSettings) -> Result<Self, OpenError> {
+        Ok(Self {
+            configured: settings.connector(settings.mode())?,
+            verifying: OnceLock::new(),
+            settings,
+        })
+    }
+
+    /// Returns the mode of a connection to `address`.
+    pub(crate) fn mode(&self, address: IpAddr) -> Mode {
+        self.settings.mode_for(address)
+    }
+
+    /// Returns the connector for a connection to `address`.
+    pub(crate) fn connector(&self, address: IpAddr) -> Result<MakeRustlsConnect, SqlError> {
+        if !self.is_default_stricter(address) {
+            return Ok(self.configured.clone());
+        }
+        let create = || {
+            let connector = self.settings.connector(Mode::VerifyFull);
+            connector.map_err(|error| error.to_string())
+        };
+        let connector = self.verifying.get_or_init(create).clone();
+        connector.map_err(|message| self.error(address, message))
+    }
+
+    /// Returns the error for a failure to use TLS with `address`.
+    pub(crate) fn error(&self, address: IpAddr, message: impl std::fmt::Display) -> SqlError {
+        if self.is_default_stricter(address) {
+            SqlError::default_tls(message)
+        } else {
+            SqlError::tls(message)
+        }
+    }
+
+    fn is_default_stricter(&self, address: IpAddr) -> bool {
+        self.mode(address) != self.settings.mode()
     }
 }
 
@@ -255,6 +329,49 @@ mod tests {
         crates.join("x509/fixtures").join(name)
     }
 
+    fn tls(query: &str) -> Tls {
+        let url = format!("postgres://me@db/app?{query}");
+        Tls::new(url.parse::<crate::DatabaseUrl>().unwrap().tls).unwrap()
+    }
+
+    #[test]
+    fn default_mode_depends_on_the_address() {
+        use Mode::{Disable, Prefer, Require, VerifyFull};
+        let ca = format!("sslrootcert={}", fixture("ca.pem").display());
+        for (query, on_loopback, elsewhere) in [
+            ("", Prefer, VerifyFull),
+            (&ca, Prefer, VerifyFull),
+            ("ssl=true", Require, VerifyFull),
+            ("requiressl=1", Require, VerifyFull),
+            ("requiressl=0", Prefer, VerifyFull),
+            ("sslmode=disable", Disable, Disable),
+            ("sslmode=prefer", Prefer, Prefer),
+            ("sslmode=require", Require, Require),
+            ("sslmode=disable&ssl=true", Require, Require),
+        ] {
+            let tls = tls(query);
+            let mode = |address: &str| tls.mode(address.parse().unwrap());
+            for address in ["127.0.0.1", "127.0.1.1", "::1", "::ffff:127.0.0.1"] {
+                assert_eq!(mode(address), on_loopback, "{query} {address}");
+            }
+            for address in ["10.0.0.1", "192.0.2.1", "fe80::1", "::ffff:10.0.0.1"] {
+                assert_eq!(mode(address), elsewhere, "{query} {address}");
+            }
+        }
+    }
+
+    #[test]
+    fn failure_of_the_default_names_both_fixes() {
+        let fix = |query| {
+            let error = tls(query).error([192, 0, 2, 1].into(), "no TLS");
+            error.fix().unwrap()
+        };
+        for advice in ["set sslrootcert", "sslmode=require", "sslmode=disable"] {
+            assert!(fix("").contains(advice), "{advice}");
+            assert!(!fix("sslmode=require").contains(advice), "{advice}");
+        }
+    }
+
     /// The expected results are those of `psql`.
     #[test]
     fn version_1_is_verified_as_far_as_the_mode_asks() {
@@ -276,7 +393,7 @@ mod tests {
             };
             let provider = rustls::crypto::aws_lc_rs::default_provider();
             let verifier = Verifier {
-                roots: settings.load_roots().unwrap(),
+                roots: settings.load_roots(mode).unwrap(),
                 checks_name: mode == Mode::VerifyFull,
                 algorithms: provider.signature_verification_algorithms,
             };
@@ -293,6 +410,6 @@ mod tests {
             key: Some(fixture("version_1.key")),
             ..TlsSettings::default()
         };
-        assert!(settings.connector().is_ok());
+        assert!(Tls::new(settings).is_ok());
     }
 }

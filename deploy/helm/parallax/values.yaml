@@ -38,7 +38,8 @@ tls:
 # With a PostgreSQL database, the coordinator runs as several replicas instead of one Pod with a volume.
 database:
   # A Secret with the URL, such as postgres://parallax:PASSWORD@db.example.com/parallax. It must exist
-  # before the release does. The chart does not install PostgreSQL.
+  # before the release does. The chart does not install PostgreSQL. Unless the URL sets `sslmode`, the
+  # server needs a certificate from a public CA, or from the CA that `sslrootcert` names.
   urlSecret: {name: "", key: url}
   # A Secret that is mounted at /etc/parallax/database-tls, for the files that the URL names in
   # `sslrootcert`, `sslcert` and `sslkey`.

@@ -8,7 +8,6 @@ use tokio_postgres::config::ChannelBinding;
 
 use super::{DatabaseUrl, invalid};
 use crate::OpenError;
-use crate::tls::Mode;
 
 /// The values of `require_auth`.
 const METHODS: [&str; 7] = [
@@ -84,10 +83,9 @@ impl DatabaseUrl {
             "sslmode" => tls.mode = Some(value.parse()?),
             "ssl" => {
                 choose(name, value, &["true"])?;
-                // These spellings never weaken an earlier `sslmode`.
-                tls.mode = tls.mode.max(Some(Mode::Require));
+                tls.require();
             }
-            "requiressl" if value == "1" => tls.mode = tls.mode.max(Some(Mode::Require)),
+            "requiressl" if value == "1" => tls.require(),
             "requiressl" => _ = choose(name, value, &["0", "1"])?,
             "sslrootcert" => tls.roots = path,
             "sslcert" => tls.certificate = path,

@@ -123,7 +123,7 @@ async fn a_silent_address_is_passed_over_and_then_avoided() {
     let url: DatabaseUrl = server.url().parse().unwrap();
     let connector = Connector {
         host: url.hosts[0].clone(),
-        tls: url.tls.connector().unwrap(),
+        tls: Arc::new(crate::tls::Tls::new(url.tls.clone()).unwrap()),
         url,
         working: Arc::default(),
         notifications: Arc::default(),

@@ -12,7 +12,8 @@ use store_postgres::DatabaseUrl;
 pub(super) struct DatabaseArgs {
     /// PostgreSQL database to use instead of the embedded store, such as
     /// `postgres://parallax@db.example.com/parallax`. All coordinators that use the same database
-    /// form a cluster, and each needs --secrets-key-file and --admin-key-file
+    /// form a cluster, and each needs --secrets-key-file and --admin-key-file. Without `sslmode`,
+    /// the server's certificate is verified, except on loopback or a Unix socket
     #[arg(
         long,
         env = "PARALLAX_DATABASE_URL",
