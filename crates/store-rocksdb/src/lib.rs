@@ -3,8 +3,9 @@
 //! Invariants:
 //! - Records and their lane's applied sequence numbers are written atomically. Appends become
 //!   durable in order.
-//! - A write is durable once its log record has reached the operating system
+//! - Evidence is durable once its log record has reached the operating system
 //!   ([`Durability::Process`]) or has been synced to disk ([`Durability::Power`]).
+//! - No write waits for the periodic sync. A power failure loses only the end of the log.
 //! - Monitors and entries are encrypted, each with its own data key. The master key can be rotated.
 //! - One write lock serialises changes to monitors, entries, fencing tokens, transitions and the
 //!   feed, which makes compare-and-swap and transactions atomic. Readers do not take that lock.
@@ -30,6 +31,7 @@ mod rollups;
 mod rows;
 mod sealing;
 mod store;
+mod syncer;
 mod upgrade;
 mod write_retry;
 mod writer;

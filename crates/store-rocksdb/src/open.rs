@@ -46,9 +46,11 @@ const MAX_OPEN_FILES: i32 = 256;
 /// The point at which a write counts as durable and can be acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durability {
-    /// The write has reached the operating system, so it survives a crash of the process.
+    /// The write has reached the operating system, so it survives a crash of the process. Writes
+    /// are synced every 5 s.
     Process,
-    /// The write is synced to disk, so it also survives a power failure. This is slower.
+    /// The write is synced to disk, so it also survives a power failure. Evidence is synced at most
+    /// once a second.
     Power,
 }
 

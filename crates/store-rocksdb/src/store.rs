@@ -31,6 +31,7 @@ use vault::Keyring;
 use crate::control::{self, Control, family};
 use crate::journal::{self, Journal};
 use crate::open::Durability;
+use crate::syncer::SyncRequests;
 use crate::writer::Work;
 use crate::{backup, feed, keys};
 
@@ -46,6 +47,7 @@ pub struct RocksStore {
     db: Arc<DB>,
     keyring: Arc<Keyring>,
     durability: Durability,
+    sync_requests: Arc<SyncRequests>,
     feed_capacity: u64,
     control: Arc<Mutex<Control>>,
     /// Serialises all writes except evidence, rollups and spool marks.

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use prost::Message as _;
-use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions};
+use rocksdb::{DB, FlushOptions, WriteBatch};
 use store::{Batch, Position, StoreError};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::control::family;
 use crate::error::db_error;
 use crate::journal::{Append, Group, Journal};
 use crate::keys;
-use crate::open::Durability;
+use crate::syncer::Syncer;
 use crate::write_retry::{RetryState, has_free_space};
 
 /// Maximum number of queued appends. When the queue is full, `append` waits.
@@ -39,9 +39,8 @@ pub(crate) enum Work {
 /// The state of the writer thread.
 pub(crate) struct Writer {
     pub(crate) db: Arc<DB>,
-    pub(crate) durability: Durability,
     pub(crate) work: mpsc::Receiver<Work>,
-    pub(crate) durable: watch::Sender<Position>,
+    pub(crate) syncer: Syncer,
     pub(crate) journal: Arc<RwLock<Journal>>,
 }
 
@@ -102,7 +101,7 @@ impl Writer {
             Ok(write)
         })?;
         self.journal.write().add(group, row.len());
-        self.durable.send_replace(last);
+        self.syncer.handle_written(last);
         Ok(())
     }
 
@@ -127,10 +126,8 @@ impl Writer {
     /// Writes what `build` returns, and retries while the disk is full. A write cannot be skipped,
     /// because later ones depend on it.
     fn write(&self, build: impl Fn() -> Result<WriteBatch, StoreError>) -> Result<(), StoreError> {
-        let mut options = WriteOptions::default();
-        options.set_sync(self.durability == Durability::Power);
         let (mut attempts, mut retries) = (0_u64, RetryState::default());
-        while let Err(error) = self.db.write_opt(build()?, &options).map_err(db_error) {
+        while let Err(error) = self.db.write(build()?).map_err(db_error) {
             if attempts.is_multiple_of(60) {
                 tracing::error!(%error, "cannot write probe results to the store; they are not acknowledged, so agents keep them");
             }

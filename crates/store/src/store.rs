@@ -108,7 +108,7 @@ pub trait Store: History {
     ) -> impl Future<Output = Result<(), StoreError>> + Send;
 
     /// Returns the applied sequence numbers of each lane of a spool. Omits lanes to which nothing
-    /// was appended.
+    /// was appended. The result can include appends that are not durable yet.
     fn applied(
         &self,
         agent: &str,
@@ -133,7 +133,7 @@ pub trait Store: History {
     ///
     /// `fence` is the fencing token of the monitor's shard. The same write evicts all but the
     /// monitor's latest [`MAX_TRANSITIONS`](crate::MAX_TRANSITIONS).
-    /// When the call returns, the transition is as durable as acknowledged evidence.
+    /// The transition becomes durable no later than the evidence that is appended after the call.
     fn transition(
         &self,
         fence: u64,

@@ -18,19 +18,14 @@ use crate::state::AppState;
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a check waits for its write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Always empty. A deletion from it is a write that leaves nothing behind. Its sync also limits
-/// the results that a power failure loses.
-const CHECKS: Collection = Collection::named("write-checks");
-/// Used instead while no result awaits a sync.
-const IDLE_CHECKS: Collection = Collection::named("write-checks-unsynced");
+/// Always empty. A deletion from it is a write that leaves nothing behind.
+const CHECKS: Collection = Collection::named("write-checks-unsynced");
 
 /// The alarm and its attempts. In a cluster it outlives the terms, which end with the database.
 pub(super) struct StoreWatch {
     alarm: StoreAlarm,
     sender: Sender,
     attempts: JoinSet<(Dispatch, Attempt)>,
-    /// The evidence that the last successful check has synced.
-    synced: Option<store::Position>,
 }
 
 fn now() -> u64 {
@@ -44,7 +39,6 @@ impl StoreWatch {
             sender: Sender::new(config.outbound_dialer()?)
                 .with_proxy(config.notification_proxy.clone()),
             attempts: JoinSet::new(),
-            synced: None,
         })
     }
 
@@ -66,17 +60,10 @@ impl StoreWatch {
     pub(super) async fn check(&mut self, state: &AppState) {
         self.follow(state);
 
-        let position = *state.store.durable().borrow();
-        let checks = if self.synced == Some(position) {
-            IDLE_CHECKS
-        } else {
-            CHECKS
-        };
         let write = state
             .store
-            .commit(Transaction::new().delete(checks, "check"));
+            .commit(Transaction::new().delete(CHECKS, "check"));
         let written = tokio::time::timeout(WRITE_TIMEOUT, write).await;
-        self.synced = matches!(written, Ok(Ok(_))).then_some(position);
 
         let status = &state.monitors.status;
         let is_stalled = status.is_backlog_stalled() || *state.evidence.ledger.stalled().borrow();

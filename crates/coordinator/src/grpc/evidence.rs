@@ -14,7 +14,7 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::acks::Acks;
+use super::acks::{Acks, MAX_HELD_RECORDS};
 use super::intake::Intake;
 use super::relay::{Relay, Replicas};
 use super::session::{Session, ledger_status, wait_for_recovery};
@@ -161,7 +161,12 @@ async fn receive(
 ) -> Result<(), Status> {
     let intake = &session.intake;
     let stalled = intake.ledger.stalled();
-    let acks = Acks::spawn(intake.store.durable(), stalled.clone(), sender.clone());
+    let acks = Acks::spawn(
+        MAX_HELD_RECORDS,
+        intake.store.durable(),
+        stalled.clone(),
+        sender.clone(),
+    );
     let recovered = wait_for_recovery(stalled);
     tokio::pin!(recovered);
     let mut is_used = false;

@@ -7,6 +7,7 @@ use super::RocksStore;
 use super::write::WriteGuard;
 use crate::control::Control;
 use crate::feed::FeedState;
+use crate::syncer::SyncMode;
 
 impl RocksStore {
     /// Implements [`store::Store::register_consumer`].
@@ -43,7 +44,8 @@ impl RocksStore {
     ) -> Result<(), StoreError> {
         let (batch, feed) = self.prepare_cursor(name.to_owned(), cursor).await?;
         let update_cache = move |control: &mut Control| control.feed = feed;
-        self.write_with_sync(guard, batch, true, update_cache).await
+        self.write_with_sync(guard, batch, SyncMode::Immediate, update_cache)
+            .await
     }
 
     /// Returns a batch that sets or removes a cursor, and the feed's state after that batch. The

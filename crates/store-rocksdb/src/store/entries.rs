@@ -9,23 +9,24 @@ use super::RocksStore;
 use crate::control::{Control, cached_kind, decrypt_entry, family};
 use crate::error::{corrupt, db_error};
 use crate::keys;
+use crate::syncer::SyncMode;
 
-/// Returns `true` if writes to a collection are synced even with process durability.
+/// Returns when writes to a collection are synced, with either durability.
 ///
 /// A power failure must not lose an identity or token that was already issued, or the effects of a
 /// feed consumer. The exceptions are:
 /// - Assignments can be recomputed, and there is one for every monitor.
 /// - The marker of a file-managed monitor is written with the monitor, so it is never lost alone.
 /// - A tool list can be fetched again, and a trace only supplements a verdict.
-/// - The audit log is as durable as evidence. Otherwise each API change would sync twice.
+/// - The audit log is synced with the evidence. Otherwise each API change would sync twice.
 /// - A collection whose name ends in `-unsynced` is rewritten every few seconds.
-fn is_always_synced(collection: Collection) -> bool {
+fn sync_mode(collection: Collection) -> SyncMode {
     match collection {
-        Collection::Builtin(kind) => !matches!(
-            kind,
-            Kind::Assignment | Kind::Managed | Kind::Surface | Kind::Trace | Kind::Audit
-        ),
-        Collection::Named(name) => !name.as_str().ends_with("-unsynced"),
+        Collection::Builtin(
+            Kind::Assignment | Kind::Managed | Kind::Surface | Kind::Trace | Kind::Audit,
+        ) => SyncMode::Periodic,
+        Collection::Named(name) if name.as_str().ends_with("-unsynced") => SyncMode::Never,
+        Collection::Builtin(_) | Collection::Named(_) => SyncMode::Immediate,
     }
 }
 
@@ -129,12 +130,19 @@ impl RocksStore {
         Ok(CommitOutcome::Committed)
     }
 
-    /// Returns the batch of a transaction, whether it must be synced, and its change to the cache.
+    /// Returns the batch of a transaction, when it must be synced, and its change to the cache.
     /// The caller must hold the write lock.
     pub(super) async fn prepare(
         &self,
         transaction: Transaction,
-    ) -> Result<(WriteBatch, bool, impl FnOnce(&mut Control) + Send + use<>), StoreError> {
+    ) -> Result<
+        (
+            WriteBatch,
+            SyncMode,
+            impl FnOnce(&mut Control) + Send + use<>,
+        ),
+        StoreError,
+    > {
         let (mut batch, feed) = match transaction.cursor {
             Some(advance) => {
                 let prepared = self.prepare_cursor(advance.consumer, Some(advance.to));
@@ -155,10 +163,8 @@ impl RocksStore {
                 None => batch.delete_cf(entries, &key),
             }
         }
-        let sync = self.syncs_every_write()
-            || writes
-                .iter()
-                .any(|write| is_always_synced(write.collection));
+        let modes = writes.iter().map(|write| sync_mode(write.collection));
+        let sync = modes.max().unwrap_or(SyncMode::Periodic);
         let update_cache = move |control: &mut Control| {
             for write in writes {
                 let Some(kind) = cached_kind(write.collection) else {

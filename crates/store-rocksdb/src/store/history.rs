@@ -10,8 +10,9 @@ use window::{Level, Rollup};
 
 use super::RocksStore;
 use super::evidence::{self, delete_range};
-use crate::control::{family, scan_prefix, write_batch};
+use crate::control::{family, scan_prefix};
 use crate::error::{corrupt, db_error};
+use crate::syncer::SyncMode;
 use crate::{keys, rollups};
 
 impl History for RocksStore {
@@ -62,7 +63,7 @@ impl History for RocksStore {
     ) -> Result<bool, StoreError> {
         // The lock makes the read, merge and write atomic.
         let mut writes = Arc::clone(&self.rollup_writes).lock_owned().await;
-        let sync = self.syncs_every_write();
+        let write = self.batch_writer(SyncMode::Periodic);
         self.run_blocking(move |db: &DB| {
             let family = family(db, keys::ROLLUPS)?;
             let mut at = rollups::progress_prefix(level, through.hour);
@@ -75,7 +76,7 @@ impl History for RocksStore {
             batch.put_cf(family, at, through.position.to_be_bytes());
             *writes += 1;
             add_rollups(db, &mut batch, *writes, rollups)?;
-            write_batch(db, batch, sync)?;
+            write(db, batch)?;
             Ok(true)
         })
         .await

@@ -15,6 +15,7 @@ use crate::backup;
 use crate::control::Control;
 use crate::journal::Journal;
 use crate::open::{self, OpenError, Options};
+use crate::syncer::Syncer;
 use crate::writer::{QUEUE_CAPACITY, Writer};
 
 /// How often a closing store checks whether the writes in progress have finished.
@@ -38,11 +39,16 @@ impl RocksStore {
         let db = Arc::new(db);
         let (work, queue) = mpsc::channel(QUEUE_CAPACITY);
         let (durable, durable_receiver) = watch::channel(start);
+        let log = Arc::clone(&db);
+        let sync = move || log.flush_wal(true).map_err(rocksdb::Error::into_string);
+        let interval = options.durability.sync_interval();
+        let syncer = Syncer::spawn(options.durability, interval, durable, sync)
+            .map_err(|error| OpenError::io(folder, &error))?;
+        let sync_requests = syncer.requests();
         let writer = Writer {
             db: Arc::clone(&db),
-            durability: options.durability,
             work: queue,
-            durable,
+            syncer,
             journal: Arc::clone(&journal),
         };
         let writer = std::thread::Builder::new()
@@ -56,6 +62,7 @@ impl RocksStore {
             keyring: Arc::new(keyring),
             feed_capacity: DEFAULT_FEED_CAPACITY as u64,
             durability: options.durability,
+            sync_requests,
             control: Arc::new(Mutex::new(control)),
             write_lock: Arc::default(),
             spool_lock: Arc::default(),

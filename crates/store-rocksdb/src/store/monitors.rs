@@ -65,6 +65,7 @@ impl RocksStore {
             }
         };
         if !batch.is_empty() {
+            let sync = sync.max(self.durability.acknowledged_write());
             self.write_with_sync(guard, batch, sync, update_cache)
                 .await?;
         }
@@ -99,6 +100,7 @@ impl RocksStore {
                 control.monitors.insert(monitor);
             }
         };
+        let sync = sync.max(self.durability.acknowledged_write());
         self.write_with_sync(guard, batch, sync, update_cache)
             .await?;
         Ok(monitors)

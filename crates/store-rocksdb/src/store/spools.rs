@@ -6,7 +6,7 @@ use rocksdb::{DB, WriteBatch};
 use store::StoreError;
 
 use super::RocksStore;
-use crate::control::{Control, family, scan_prefix, write_batch};
+use crate::control::{Control, family, scan_prefix};
 use crate::error::db_error;
 use crate::keys;
 
@@ -39,7 +39,10 @@ pub(super) async fn epoch(
         control.last_spool_epoch = epoch;
         drop(exclusive);
     };
-    store.write(guard, batch, update_cache).await?;
+    let sync = store.durability.acknowledged_write();
+    store
+        .write_with_sync(guard, batch, sync, update_cache)
+        .await?;
     Ok(epoch)
 }
 
@@ -70,9 +73,9 @@ pub(super) async fn set_mark(
     let mut batch = WriteBatch::default();
     let spools = family(&store.db, keys::SPOOLS)?;
     batch.put_cf(spools, keys::spool(agent, epoch), new);
-    let sync = store.syncs_every_write();
+    let write = store.batch_writer(store.durability.acknowledged_write());
     let change = move |db: &DB| -> Result<(), StoreError> {
-        write_batch(db, batch, sync)?;
+        write(db, batch)?;
         drop(shared);
         Ok(())
     };

@@ -1,6 +1,7 @@
 use super::*;
 use crate::control::scan_prefix;
 use crate::open::{OpenError, Options};
+use crate::syncer::SyncMode;
 use crate::writer::QUEUE_CAPACITY;
 use delivery::Span;
 use store::{History as _, PIECE_MS, Provenance, RollupKey};
@@ -247,7 +248,7 @@ async fn rollups_and_their_progress_survive_reopening() {
 async fn writes_do_not_block_the_runtime() {
     let folder = tempfile::tempdir().unwrap();
     let store = RocksStore::open(folder.path(), &options()).unwrap();
-    for sync in [true, false] {
+    for sync in [SyncMode::Immediate, SyncMode::Periodic] {
         let (done, wait) = std::sync::mpsc::channel();
         let guard = store.lock_writes().await;
         // The runtime has one thread, so the sender runs only if the write does not block it.

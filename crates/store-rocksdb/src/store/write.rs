@@ -9,7 +9,7 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::RocksStore;
 use crate::control::{Control, write_batch};
-use crate::open::Durability;
+use crate::syncer::SyncMode;
 use crate::writer::Work;
 
 /// How long to wait for the writer thread before reporting that the disk is too slow.
@@ -24,34 +24,45 @@ impl RocksStore {
         Arc::clone(&self.write_lock).lock_owned().await
     }
 
-    /// Returns `true` if the durability setting requires every write to be synced to disk.
-    pub(super) fn syncs_every_write(&self) -> bool {
-        self.durability == Durability::Power
+    /// Returns a function for a blocking thread, which writes a batch and has it synced.
+    pub(super) fn batch_writer(
+        &self,
+        sync: SyncMode,
+    ) -> impl FnOnce(&DB, WriteBatch) -> Result<(), StoreError> + Send + use<> {
+        let requests = Arc::clone(&self.sync_requests);
+        move |db: &DB, batch| {
+            write_batch(db, batch, sync == SyncMode::Immediate)?;
+            if sync == SyncMode::Periodic {
+                requests.request();
+            }
+            Ok(())
+        }
     }
 
-    /// Writes a batch with the same durability as evidence, and then updates the cache.
+    /// Writes a batch that is synced together with the evidence, and then updates the cache.
     pub(super) async fn write(
         &self,
         guard: WriteGuard,
         batch: WriteBatch,
         update_cache: impl FnOnce(&mut Control) + Send + 'static,
     ) -> Result<(), StoreError> {
-        let sync = self.syncs_every_write();
-        self.write_with_sync(guard, batch, sync, update_cache).await
+        self.write_with_sync(guard, batch, SyncMode::Periodic, update_cache)
+            .await
     }
 
-    /// Writes a batch, syncs it to disk if `sync` is set, and then updates the cache. This runs to
+    /// Writes a batch, has it synced as `sync` requires, and then updates the cache. This runs to
     /// completion even if the caller is cancelled, so that the cache always matches the database.
     pub(super) async fn write_with_sync(
         &self,
         guard: WriteGuard,
         batch: WriteBatch,
-        sync: bool,
+        sync: SyncMode,
         update_cache: impl FnOnce(&mut Control) + Send + 'static,
     ) -> Result<(), StoreError> {
         let control = Arc::clone(&self.control);
+        let write = self.batch_writer(sync);
         self.run_blocking(move |db: &DB| {
-            write_batch(db, batch, sync)?;
+            write(db, batch)?;
             update_cache(&mut control.lock());
             drop(guard);
             Ok(())

@@ -134,7 +134,7 @@ pub(super) struct Cli {
     #[arg(
         long,
         env = "PARALLAX_DURABILITY",
-        default_value = "process",
+        default_value = "power",
         help_heading = "Storage"
     )]
     pub(super) durability: DurabilityArg,

@@ -38,7 +38,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 enum DurabilityArg {
     /// A coordinator crash. Results are acknowledged once the operating system has them
     Process,
-    /// Also a power failure. Results are acknowledged once they are synced to disk, which is slower
+    /// Also a power failure. Results are acknowledged once they are synced to disk, about once a second
     Power,
 }
 

@@ -58,7 +58,13 @@ async fn receive(
     )?;
     let session = begin(&intake, &hello, &report)?;
     let stalled = intake.ledger.stalled();
-    let acks = Acks::spawn(intake.store.durable(), stalled.clone(), sender.clone());
+    // PostgreSQL commits continuously, so no credit is returned early.
+    let acks = Acks::spawn(
+        usize::MAX,
+        intake.store.durable(),
+        stalled.clone(),
+        sender.clone(),
+    );
     let recovered = wait_for_recovery(stalled);
     tokio::pin!(recovered);
     let mut acquisitions = intake.ledger.acquisitions();
