@@ -1,6 +1,7 @@
 //! Plants a secret in every place that accepts one, then searches all output for them: trace logs,
 //! API responses, metrics, files on disk and CLI output.
 
+mod defaults;
 mod echo;
 
 use std::net::SocketAddr;

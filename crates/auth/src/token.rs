@@ -205,7 +205,7 @@ fn redact(text: &str, max: usize, secrets: &[&Secret]) -> String {
     for secret in secrets.iter().filter(|secret| secret.expose().len() >= 4) {
         text = text.replace(secret.expose(), "[redacted]");
     }
-    model::text::line(&text, max)
+    model::mask::line(&text, max)
 }
 
 /// Parses the response of a token endpoint, and redacts `secrets` from any error text.

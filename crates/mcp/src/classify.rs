@@ -234,7 +234,7 @@ pub(crate) fn describe_error(error: &RpcError) -> String {
         || error.message.clone(),
         |it| format!("{}: {it}", error.message),
     );
-    let described = format!("JSON-RPC error {code}: {}", model::text::line(&text, 120));
+    let described = format!("JSON-RPC error {code}: {}", model::mask::line(&text, 120));
     match upgrade_advice(&error.data["supported"]) {
         Some(advice) => format!("{advice} ({described})"),
         None => described,
@@ -261,7 +261,7 @@ fn describe(reply: &Reply, error: Option<&RpcError>) -> String {
     if let Some(location) = reply.head.header("location") {
         return format!(
             "{status}, redirects to {}",
-            model::text::line(location, 160)
+            model::mask::line(location, 160)
         );
     }
     if status == StatusCode::FORBIDDEN
@@ -279,7 +279,7 @@ fn describe(reply: &Reply, error: Option<&RpcError>) -> String {
         let challenge = reply.head.header("www-authenticate");
         return challenge.map_or_else(
             || format!("{status} without WWW-Authenticate"),
-            |value| format!("{status}, {}", model::text::line(value, 160)),
+            |value| format!("{status}, {}", model::mask::line(value, 160)),
         );
     }
     let media = reply

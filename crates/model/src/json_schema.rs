@@ -104,7 +104,7 @@ fn validate(
         return Some(Err(message.to_owned()));
     };
     let at = crate::text::line(&error.instance_path().to_string(), 60);
-    let message = crate::text::line(&error.to_string(), 120);
+    let message = crate::mask::line(&error.to_string(), 120);
     Some(Err(if at.is_empty() {
         message
     } else {

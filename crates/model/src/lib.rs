@@ -23,6 +23,7 @@
 //! - [`text`]: escaping of untrusted text for display.
 
 mod allowance;
+pub mod argument_secrets;
 pub mod challenge;
 pub mod check;
 pub mod client;
@@ -32,6 +33,7 @@ pub mod contract;
 pub mod credential;
 mod durations;
 pub mod era;
+pub mod escapes;
 pub mod expect;
 pub mod fields;
 pub mod file;
@@ -44,6 +46,7 @@ pub mod json_schema;
 mod legacy;
 mod lifetime;
 mod login;
+pub mod mask;
 pub mod monitor;
 mod os_error;
 pub mod outcome;

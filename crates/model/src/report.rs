@@ -2,6 +2,7 @@
 
 mod auth;
 mod network;
+mod texts;
 
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ pub(crate) use command::is_random;
 pub use command::{probe_command, url_secrets};
 pub use excerpt::{cause_in, excerpt, is_binary, quote, words};
 
-use crate::text;
+use crate::{mask, text};
 
 /// Maximum size of a body, in bytes.
 pub const MAX_BODY_BYTES: usize = 4 << 10;
@@ -98,8 +98,8 @@ pub struct Captured {
 }
 
 impl Captured {
-    /// Escapes all text and applies the limits. Doing so again changes nothing. Secrets must be
-    /// removed first, because a cut could hide them from the search.
+    /// Masks the server's secrets, escapes all text and applies the limits. Doing so again changes
+    /// nothing. The probe's own secrets must be removed first, because a cut could hide them from the search.
     #[must_use]
     pub fn bounded(mut self) -> Self {
         let (mut headers, mut room) = (BTreeMap::new(), MAX_HEADERS_BYTES);
@@ -112,6 +112,15 @@ impl Captured {
                 headers.insert(name.to_owned(), value);
                 room = left;
             }
+        }
+        if self
+            .body_note
+            .as_ref()
+            .is_some_and(|note| note.contains(SHORTENED))
+        {
+            mask::in_cut(&mut self.body);
+        } else {
+            mask::in_place(&mut self.body);
         }
         let lines = self.body.split('\n');
         let lines: Vec<_> = lines.map(|it| text::line(it, MAX_BODY_BYTES + 1)).collect();
@@ -145,9 +154,9 @@ pub fn shorten(body: &mut String, note: &mut Option<String>, max: usize) {
     }
 }
 
-/// Like [`text::line`], but the result has at most `max` characters with its ellipsis.
+/// Like [`mask::line`], but the result has at most `max` characters with its ellipsis.
 fn line(value: &str, max: usize) -> String {
-    let shown = text::line(value.trim(), max + 1);
+    let shown = mask::line(value.trim(), max + 1);
     if shown.chars().count() <= max {
         return shown;
     }

@@ -17,9 +17,11 @@ pub const TEXT_PATH: &str = "$.content[0].text";
 /// Maximum length of a quote in the description of a failed probe, in characters.
 const MAX_FAILURE_QUOTE_CHARS: usize = 160;
 
-/// Returns the start of a result in one line. The probe's report masks secrets in it later.
+/// Returns the start of a result in one line, without the server's secrets. The probe's report
+/// redacts the user's secrets later.
 #[must_use]
 pub fn quote_result(text: &str) -> String {
+    let text = crate::mask::start(text.trim_start());
     let words = Vec::from_iter(text.split_whitespace().take(MAX_FAILURE_QUOTE_CHARS));
     crate::text::line(&words.join(" "), MAX_FAILURE_QUOTE_CHARS)
 }

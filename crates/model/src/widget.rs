@@ -181,7 +181,7 @@ impl WidgetReport {
             widget.tool = bounded_line(&widget.tool, 64);
             widget.uri = bounded_line(&widget.uri, 128);
             widget.url = widget.url.as_deref().map(|url| bounded_line(url, 160));
-            widget.problem = bounded_line(&widget.problem, 160);
+            widget.problem = bounded_line(&crate::mask::start(&widget.problem), 160);
             widget.external_assets = widget
                 .external_assets
                 .as_deref()

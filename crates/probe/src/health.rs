@@ -230,7 +230,7 @@ impl HealthResponse {
             passed: problem.is_none(),
             http_status: status,
             reason,
-            detail: problem.map(|detail| model::text::line(&detail, 200)),
+            detail: problem.map(|detail| model::mask::line(&detail, 200)),
             retry_after_seconds: retry_after,
             instance: name,
             total_us: phases_us.values().sum(),
@@ -266,7 +266,7 @@ impl HealthResponse {
             return Checked::Failed(format!("the body is larger than {MAX_BYTES} bytes"));
         }
         let Some(body) = body() else {
-            let shown = model::text::line_of_bytes(self.body.trim_ascii(), 80);
+            let shown = model::mask::line_of_bytes(self.body.trim_ascii(), 80);
             return Checked::Failed(format!("the body is not valid JSON: {shown}"));
         };
         check_body(&spec.assertions, body, &mut PathBudget::default())

@@ -12,7 +12,7 @@ use mcp::internal::{
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
 use model::internal::response::{Captured, url_secrets};
 use model::report::{CheckReport, HealthReport, Http3Report, SCHEMA_VERSION};
-use model::{CheckId, Client, Outcome, Report, Severity, Step, instance};
+use model::{CheckId, Client, Outcome, Report, Severity, Step, instance, mask};
 
 use crate::access::{self, Access};
 use crate::addresses::Comparison;
@@ -67,7 +67,7 @@ pub(crate) struct Probed {
     pub(crate) challenges: Option<Vec<String>>,
     /// The strings to redact from the report.
     pub(crate) secrets: Vec<String>,
-    /// The other header values, which are redacted only from failures.
+    /// The other header values, which are redacted only from failures, like those of the query.
     pub(crate) header_values: Vec<String>,
     pub(crate) wall: jiff::Timestamp,
     pub(crate) elapsed: Duration,
@@ -121,6 +121,9 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
 pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
+    let query = probed.plan.url.as_url().query_pairs();
+    let query_values = query.map(|(_, value)| value.into_owned());
+    probed.header_values.extend(query_values);
     let (plan, facts) = (probed.plan, probed.facts);
     let health = probed.health.map(|health| health.report);
     let arguments = sent_arguments(&probed.sequence);
@@ -208,6 +211,7 @@ fn finish(
     }
     // Regions compare these names, so they must not depend on the outcome.
     identities(report).for_each(|text| redact::text(text, &secrets));
+    report.quotes_mut().for_each(mask::in_place);
 
     let mut captured = None;
     // A failed assertion quotes the result, even if its severity leaves the probe healthy.
@@ -216,7 +220,9 @@ fn finish(
         .iter()
         .any(|check| check.id == CheckId::CallExpected);
     if report.outcome == Outcome::Ok && !has_quote {
-        redact(report, |text| redact::text(text, &secrets));
+        report
+            .quotes_mut()
+            .for_each(|text| redact::text(text, &secrets));
     } else {
         // Error pages quote requests in many forms. The search is too costly for every probe.
         let health_url = report.health.as_ref().map(|health| &health.url);
@@ -225,10 +231,11 @@ fn finish(
             .chain([&report.url])
             .flat_map(url_secrets);
         secrets.extend(in_urls.filter(|secret| secret.len() >= redact::MIN_SECRET_LEN));
+        let sent = sent();
+        secrets.extend_from_slice(&sent.credentials);
         let scrubber = Scrubber::new(&secrets);
-        redact(report, |text| scrubber.scrub(text));
+        report.quotes_mut().for_each(|text| scrubber.scrub(text));
         if has_quote || !matches!(report.outcome, Outcome::Degraded { .. }) {
-            let sent = sent();
             secrets.extend_from_slice(&sent.keys);
             let scrubber = Scrubber::new(&secrets).with_values(&sent);
             errors(report).for_each(|text| scrubber.scrub(text));
@@ -334,36 +341,6 @@ fn errors(report: &mut Report) -> impl Iterator<Item = &mut String> {
     let checks = report.checks.iter_mut().filter(|it| !it.passed);
     let steps = steps.filter_map(|it| it.detail.as_mut());
     steps.chain(checks.filter_map(|it| it.detail.as_mut()))
-}
-
-/// Redacts credentials from every report field that may contain text from the server, except for
-/// the [`identities`].
-fn redact(report: &mut Report, remove_secrets: impl Fn(&mut String)) {
-    let details = report
-        .steps
-        .iter_mut()
-        .filter_map(|step| step.detail.as_mut());
-    let checks = report
-        .checks
-        .iter_mut()
-        .filter_map(|check| check.detail.as_mut());
-    let edge = report
-        .edge
-        .iter_mut()
-        .flat_map(|edge| edge.pop.iter_mut().chain(&mut edge.id));
-    let alternatives = report
-        .alt_svc
-        .iter_mut()
-        .flat_map(|item| [&mut item.protocol, &mut item.authority]);
-    let auth = report.auth.iter_mut().flat_map(|auth| {
-        let exchanges = auth.exchanges.iter_mut();
-        let exchanges = exchanges.filter_map(|exchange| exchange.detail.as_mut());
-        auth.detail.iter_mut().chain(exchanges)
-    });
-    let texts = details.chain(checks).chain(auth);
-    for text in texts.chain(edge).chain(alternatives) {
-        remove_secrets(text);
-    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use mcp::internal::RawResponse;
 use model::internal::response::{self, Captured, MAX_BODY_BYTES, SHORTENED};
+use model::mask;
 use url::Url;
 
 use crate::redact::Scrubber;
@@ -21,7 +22,7 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
         let values = raw.headers.get_all(name).iter();
         let values = values.map(|value| String::from_utf8_lossy(value.as_bytes()));
         let value = values.collect::<Vec<_>>().join(", ");
-        let (value, _) = scrubbed(&value, MARGIN, scrubber);
+        let (value, _) = scrubbed(&mask::start(&value), MARGIN, scrubber);
         captured.headers.insert(name.to_owned(), value);
     }
     let Some(bytes) = &raw.body else {
@@ -33,14 +34,15 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
         captured.body_note = Some("binary data is not kept".to_owned());
         return captured.bounded();
     }
-    let (body, is_cut) = scrubbed(&text, MAX_BODY_BYTES + MARGIN, scrubber);
+    let (body, is_cut) = scrubbed(&mask::start(&text), MAX_BODY_BYTES + MARGIN, scrubber);
     // The reader's own limit can cut the last character in two.
     let is_invalid = str::from_utf8(bytes).is_err_and(|it| it.error_len().is_some() || !is_cut);
     let notes = [(is_invalid, "not valid UTF-8"), (is_cut, SHORTENED)];
     let notes: Vec<_> = notes.into_iter().filter(|it| it.0).map(|it| it.1).collect();
     captured.body_note = (!notes.is_empty()).then(|| notes.join(", "));
     captured.body = body;
-    (captured.excerpt, _) = scrubbed(&response::words(&text), 2 * MARGIN, scrubber);
+    let words = response::words(&text);
+    (captured.excerpt, _) = scrubbed(&mask::start(&words), 2 * MARGIN, scrubber);
     captured.bounded()
 }
 

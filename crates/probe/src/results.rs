@@ -4,7 +4,7 @@ use mcp::internal::CallResult;
 use model::expect::Assertion;
 use model::internal::response::url_secrets;
 use model::internal::{ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS, ResultPreview};
-use model::{CheckId, Report, Severity, TargetUrl, text};
+use model::{CheckId, Report, Severity, TargetUrl, mask, text};
 use serde_json::{Value, json};
 
 use crate::redact::{MIN_SECRET_LEN, Scrubber, Sent};
@@ -71,7 +71,8 @@ impl CallResults {
         &self.errors
     }
 
-    /// Returns the start of each result, in the order of the calls.
+    /// Returns the start of each result, in the order of the calls. The server's own secrets stay,
+    /// because the user has asked to see the result.
     #[must_use]
     pub fn previews(&self) -> Vec<ResultPreview> {
         self.with_scrubber(|scrubber| {
@@ -101,21 +102,21 @@ impl CallResults {
     fn error(&self, call: &CallResult) -> Option<ErrorResult> {
         let error = call.plain_error()?;
         Some(self.with_scrubber(|scrubber| {
-            let (quote, _) = scrubbed(&error.text, MAX_SEARCHED_BYTES, scrubber);
+            let (quote, _) = scrubbed(&mask::start(&error.text), MAX_SEARCHED_BYTES, scrubber);
             let quote = Vec::from_iter(quote.split_whitespace()).join(" ");
             ErrorResult {
                 tool: call.tool.clone(),
                 quote: text::line(&quote, MAX_QUOTE_CHARS),
-                assertion: error
-                    .assertion
-                    .filter(|assertion| is_printable(assertion, scrubber)),
+                assertion: error.assertion.filter(|assertion| {
+                    is_printable(assertion, scrubber) && !has_secret(assertion)
+                }),
             }
         }))
     }
 
     fn with_scrubber<T>(&self, redact: impl FnOnce(&Scrubber<'_>) -> T) -> T {
         let sent = Sent::new(self.header_values.clone(), &self.arguments);
-        let secrets = [self.secrets.as_slice(), &sent.keys].concat();
+        let secrets = [self.secrets.as_slice(), &sent.credentials, &sent.keys].concat();
         redact(&Scrubber::new(&secrets).with_values(&sent))
     }
 }
@@ -137,6 +138,10 @@ fn preview(call: &CallResult, scrubber: &Scrubber<'_>) -> ResultPreview {
         text: shown,
         offers,
     }
+}
+
+fn has_secret(assertion: &Assertion) -> bool {
+    mask::is_in(&json!(assertion).to_string())
 }
 
 /// Returns whether an assertion needs neither redaction nor escaping, which would change its meaning.

@@ -15,6 +15,8 @@ mod response;
 mod result_check;
 mod window_parts;
 
+pub use response::mask_secrets;
+
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {

@@ -4,6 +4,7 @@
 //! no release has used for anything else.
 
 use model::internal::response::{self, Captured};
+use model::mask;
 
 use crate::internal::v1;
 
@@ -26,6 +27,24 @@ pub fn attach_response(record: &mut v1::ProbeOutcome, mut captured: Captured) {
 pub fn response_of(record: &v1::ProbeOutcome) -> Option<Captured> {
     let captured: Captured = serde_json::from_str(&record.detail.as_ref()?.edge).ok()?;
     Some(captured.bounded())
+}
+
+/// Masks the server's secrets in a record, which agents of 0.10.0 do not. [`response_of`] masks the response.
+pub fn mask_secrets(record: &mut v1::ProbeOutcome) {
+    let detail = record.detail.iter_mut().map(|detail| &mut detail.text);
+    let finding = record.failing_check.iter_mut().map(|it| &mut it.finding);
+    let raw_failure = record
+        .host
+        .iter_mut()
+        .flat_map(|host| &mut host.raw_failure);
+    let raw_failure = raw_failure.map(|failure| &mut failure.text);
+    detail
+        .chain(finding)
+        .chain(raw_failure)
+        .for_each(mask::in_place);
+    if let Some(check) = &mut record.result_check {
+        crate::result_check::mask_quotes(check);
+    }
 }
 
 /// Returns a copy of a record without its response and quoted results, or `None` if it has none.

@@ -1,7 +1,7 @@
 //! Carries the errors in tool results in an outcome record.
 
 use model::internal::{ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS};
-use model::text;
+use model::{mask, text};
 
 use crate::internal::v1;
 use crate::limits::{MAX_NAME_BYTES, MAX_TEXT_BYTES};
@@ -43,6 +43,16 @@ pub fn error_results(check: &v1::ResultCheck) -> Vec<ErrorResult> {
                 .ok(),
         });
     errors.collect()
+}
+
+/// Masks the server's secrets in a check, and removes an assertion that has one.
+pub(crate) fn mask_quotes(check: &mut v1::ResultCheck) {
+    for error in &mut check.errors {
+        mask::in_place(&mut error.quote);
+        if mask::is_in(&error.assertion_json) {
+            error.assertion_json.clear();
+        }
+    }
 }
 
 /// Removes what the server sent from a check.

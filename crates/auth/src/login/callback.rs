@@ -63,7 +63,7 @@ pub(super) fn read(
             text => format!(
                 "{}: {}",
                 model::text::line(&error, 60),
-                model::text::line(text, 120)
+                model::mask::line(text, 120)
             ),
         };
         return Err(BadCallback::Refused(message));

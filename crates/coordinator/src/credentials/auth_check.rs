@@ -90,7 +90,7 @@ impl AuthChecks {
         let findings = findings.filter_map(|finding| {
             Some(CheckResult {
                 check: finding.check.parse().ok()?,
-                detail: model::text::line(&finding.detail, MAX_DETAIL_CHARS),
+                detail: model::mask::line(&finding.detail, MAX_DETAIL_CHARS),
             })
         });
         let at = unix_ms(telemetry::clock::wall());

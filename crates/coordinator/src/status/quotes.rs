@@ -17,11 +17,14 @@ use super::monitor_states::MonitorStates;
 /// Takes the place of a check's finding.
 const OMITTED: &str = "the finding is omitted, because it can quote the server";
 
-/// Removes the server's words from a record, unless its monitor is known to capture responses.
+/// Masks the server's secrets in a record. Also removes the server's words, unless the monitor is
+/// known to capture responses.
 pub(crate) fn screen_record(states: &MonitorStates, record: &mut v1::Record) {
     let Some(v1::record::Kind::Outcome(probe)) = &mut record.kind else {
         return;
     };
+    rpc::mask_secrets(probe);
+
     // Most records have no text, and need no lock.
     let check = probe.result_check.as_ref();
     let has_text = probe.detail.is_some()
@@ -234,6 +237,35 @@ mod tests {
         };
         convert::outcome_into(outcome, &mut record);
         record
+    }
+
+    #[test]
+    fn secrets_from_an_agent_that_does_not_mask_them_are_masked() {
+        const ERROR: &str = "no postgres://app:hunter2@db, nor redis://:hunt…";
+        let mut record = record(&Outcome::Ok, 500, ERROR);
+        let response = Captured {
+            headers: [("via".to_owned(), ERROR.to_owned())].into(),
+            excerpt: ERROR.to_owned(),
+            body: "no postgres://app:hunt".to_owned(),
+            body_note: Some("shortened".to_owned()),
+            ..Captured::default()
+        };
+        attach_response(&mut record, response);
+        record.failing_check.get_or_insert_default().finding = ERROR.to_owned();
+        let host = record.host.get_or_insert_default();
+        host.raw_failure.get_or_insert_default().text = ERROR.to_owned();
+        record.result_check.get_or_insert_default().errors = vec![v1::ErrorResult {
+            tool: "search".to_owned(),
+            quote: ERROR.to_owned(),
+            assertion_json: format!(r#"{{"not_contains":"{ERROR}"}}"#),
+        }];
+
+        rpc::mask_secrets(&mut record);
+        let response = response_of(&record).unwrap();
+        assert_eq!(response.body, "no postgres://app:[redacted]");
+        record.detail.as_mut().unwrap().edge.clear();
+        let kept = format!("{record:?} {response:?}");
+        assert!(!kept.contains("hunt") && kept.contains("@db"), "{kept}");
     }
 
     #[test]

@@ -112,7 +112,7 @@ pub(super) fn find(reply: &Reply, body: &[u8], context: RequestContext) -> Optio
         Kind::Challenge => Reason::WafChallenge,
         Kind::ClientCertificate => Reason::AuthClientCertificate,
     };
-    let quote = model::text::line(&text, MAX_QUOTE);
+    let quote = model::mask::line(&text, MAX_QUOTE);
     let detail = found.detail.replace("{message}", &quote);
     let detail = format!("{}, {detail}", head.status);
     Some(Fault::new(reason, CheckId::HttpStatus, detail))

@@ -18,7 +18,7 @@ pub(crate) fn stream_messages(data: &str) -> Result<Vec<Message>, Fault> {
             CheckId::RpcEnvelope,
             format!(
                 "the event's data is not valid JSON: {}",
-                model::text::line(data, 120)
+                model::mask::line(data, 120)
             ),
         )),
         Err(ParseError::NotJsonRpc(problem) | ParseError::Envelope(problem)) => Err(Fault::new(

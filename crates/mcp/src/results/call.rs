@@ -43,7 +43,7 @@ pub(crate) fn call(
             CheckId::CallIsError,
             format!(
                 "isError: {}",
-                model::text::line(text.unwrap_or("no text"), 160)
+                model::mask::line(text.unwrap_or("no text"), 160)
             ),
         ));
     }

@@ -134,7 +134,7 @@ impl Mismatch {
         let found = match value {
             Value::Array(_) => "an array".to_owned(),
             Value::Object(_) => "an object".to_owned(),
-            Value::String(text) => format!("\"{}\"", model::text::line(text, 32)),
+            Value::String(text) => format!("\"{}\"", model::mask::line(text, 32)),
             Value::Null | Value::Bool(_) | Value::Number(_) => value.to_string(),
         };
         Self::new(format!("is {found}, expected {expected}"))

@@ -81,7 +81,7 @@ impl Sequence {
         let Some(endpoint) = same_origin else {
             let detail = format!(
                 "the `endpoint` event does not name a valid URL on the target's origin: {}",
-                model::text::line(data, 120)
+                model::mask::line(data, 120)
             );
             self.fail(
                 Fault::new(Reason::McpSseMalformed, CheckId::SseEndpointFirst, detail),

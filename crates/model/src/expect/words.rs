@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use super::budget::OverLimit;
 use super::condition::{Condition, Conditions, Document, Violation};
+use crate::mask;
 use crate::text::line;
 use crate::tool_result::{TEXT_PATH, describes_error, quote_result};
 
@@ -201,6 +202,13 @@ fn quote_around(value: &Value, part: &str) -> String {
         return start;
     };
 
+    // The name or the first line that marks a secret can precede the quote.
+    let context = text.floor_char_boundary(found.saturating_sub(mask::START_BYTES / 2));
+    let text = mask::start(&text[context..]);
+    let Some(found) = text.find(part) else {
+        return start;
+    };
+
     // A quote that began inside a secret would hide that secret from the redaction.
     let before = &text[..found];
     let row = before
@@ -208,7 +216,7 @@ fn quote_around(value: &Value, part: &str) -> String {
         .filter(|at| found - at <= MAX_LEAD_BYTES);
     let word = || before.rfind([' ', '\t', '\n', '"']).map_or(0, |at| at + 1);
     let from = row.unwrap_or_else(word);
-    let cut = if from > 0 { "…" } else { "" };
+    let cut = if context + from > 0 { "…" } else { "" };
     format!("\"{cut}{}\"", quote_result(&text[from..]))
 }
 

@@ -93,7 +93,7 @@ pub fn quote(body: &[u8], max: usize) -> String {
         .first()
         .filter(|it| it.is_ascii_alphabetic())
         .and_then(|_| str::from_utf8(body).ok());
-    crate::text::line_of_bytes(text.map_or(body, |it| without_stack(it).as_bytes()), max)
+    crate::mask::line_of_bytes(text.map_or(body, |it| without_stack(it).as_bytes()), max)
 }
 
 /// Returns the text in the `data` of a JSON-RPC error, if it has any.

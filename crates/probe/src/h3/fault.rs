@@ -62,7 +62,7 @@ fn from_close_reason(connection: &quinn::Connection, message: String, has_head: 
     let reason = connection.close_reason();
     let detail = match &reason {
         Some(Closed::LocallyClosed) | None => message,
-        Some(reason) => model::text::line(&reason.to_string(), 200),
+        Some(reason) => model::mask::line(&reason.to_string(), 200),
     };
     let reason = match reason {
         Some(Closed::ConnectionClosed(close))

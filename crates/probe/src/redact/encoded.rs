@@ -5,13 +5,12 @@ use std::ops::Range;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use model::escapes;
 
 use super::{MIN_RANDOM_LEN, MIN_SECRET_LEN};
 
 /// Any run of this many characters of a secret is redacted.
 const RUN_LEN: usize = 8;
-/// How many layers of escapes are removed, as for JSON in JSON in a page.
-const MAX_LAYERS: usize = 3;
 
 /// Redacts every form of some secrets.
 pub(crate) struct Scrubber<'a> {
@@ -36,9 +35,6 @@ fn run_of(bytes: &[u8]) -> Run {
     padded[..bytes.len()].copy_from_slice(bytes);
     (padded, u8::try_from(bytes.len()).unwrap_or(u8::MAX))
 }
-
-/// A byte of unescaped text, and where it is in the original.
-type Unit = (u8, Range<usize>);
 
 impl<'a> Scrubber<'a> {
     pub(crate) fn new(secrets: &'a [String]) -> Self {
@@ -84,31 +80,8 @@ impl<'a> Scrubber<'a> {
         if self.runs.is_empty() && self.values.is_empty() {
             return;
         }
-        let mut is_secret = vec![false; text.len()];
-        let mut units: Vec<Unit> = text.bytes().zip((0..).map(|at| at..at + 1)).collect();
-        for _ in 0..=MAX_LAYERS {
-            let bytes: Vec<u8> = units.iter().map(|(byte, _)| *byte).collect();
-            for run in self.find(&bytes) {
-                is_secret[units[run.start].1.start..units[run.end - 1].1.end].fill(true);
-            }
-            units = unescape(&units, &bytes);
-            if units.len() == bytes.len() {
-                break;
-            }
-        }
-        let (mut shown, mut was_secret) = (String::new(), false);
-        for (at, c) in text.char_indices() {
-            match (is_secret[at], was_secret) {
-                (false, _) => shown.push(c),
-                (true, false) => {
-                    let length = is_secret[at..].iter().take_while(|it| **it).count();
-                    shown += &self.label(text.get(at..at + length));
-                }
-                (true, true) => {}
-            }
-            was_secret = is_secret[at];
-        }
-        *text = shown;
+        let marks = escapes::mark(text, |bytes| self.find(bytes));
+        *text = escapes::replace_marked(text, &marks, |hidden| self.label(Some(hidden)));
         super::text(text, self.secrets);
         super::text(text, self.values);
     }
@@ -167,41 +140,6 @@ fn encodings(secret: &str) -> Vec<String> {
         forms.extend(encoded.map(|text| text[own.clone()].to_owned()));
     }
     forms
-}
-
-/// Removes one layer of URL, JSON and HTML escapes. `bytes` are those of `units`.
-fn unescape(units: &[Unit], bytes: &[u8]) -> Vec<Unit> {
-    let (mut plain, mut at) = (Vec::with_capacity(units.len()), 0);
-    while at < units.len() {
-        let Some((decoded, length)) = escape(&bytes[at..]) else {
-            plain.push(units[at].clone());
-            at += 1;
-            continue;
-        };
-        let place = units[at].1.start..units[at + length - 1].1.end;
-        plain.extend(decoded.into_iter().map(|byte| (byte, place.clone())));
-        at += length;
-    }
-    plain
-}
-
-/// Returns the meaning and the length of the escape with which `bytes` start.
-fn escape(bytes: &[u8]) -> Option<(Vec<u8>, usize)> {
-    let hex = |at: Range<usize>| u32::from_str_radix(str::from_utf8(bytes.get(at)?).ok()?, 16).ok();
-    let byte = |at: Range<usize>| Some((vec![u8::try_from(hex(at.clone())?).ok()?], at.end));
-    match bytes {
-        [b'%', ..] => byte(1..3),
-        [b'\\', b'x', ..] => byte(2..4),
-        [b'\\', b'u', ..] => Some((char::from_u32(hex(2..6)?)?.to_string().into(), 6)),
-        [b'\\', next, ..] if next.is_ascii_punctuation() => Some((vec![*next], 2)),
-        [b'&', ..] => {
-            let length = bytes.iter().take(12).position(|byte| *byte == b';')? + 1;
-            let entity = str::from_utf8(&bytes[..length]).ok()?;
-            let decoded = html_escape::decode_html_entities(entity);
-            (decoded.chars().count() == 1).then(|| (decoded.as_bytes().to_vec(), length))
-        }
-        _ => None,
-    }
 }
 
 #[cfg(test)]

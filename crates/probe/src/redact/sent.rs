@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
+use model::argument_secrets::argument_secrets;
 use serde_json::Value;
 
 use super::{MIN_SECRET_LEN, is_sensitive_header, looks_random};
@@ -29,6 +30,8 @@ pub(crate) struct Sent {
     pub(crate) names: BTreeMap<String, String>,
     /// The parts that look random, which are redacted like credentials.
     pub(crate) keys: Vec<String>,
+    /// The arguments that are credentials, which are redacted even from a degraded probe.
+    pub(crate) credentials: Vec<String>,
     /// Whether there are too many values to search for. No text may then be shown.
     pub(crate) is_too_large: bool,
 }
@@ -78,7 +81,12 @@ impl Sent {
         let parts = values.iter().flat_map(|value| value.split(is_separator));
         let keys = parts.filter(|part| looks_random(part) && part.len() <= MAX_KEY_BYTES);
         let keys = keys.collect::<BTreeSet<_>>().into_iter().take(MAX_KEYS);
+        let credentials = arguments.iter().filter_map(Value::as_object);
+        let credentials = credentials.flat_map(argument_secrets);
+        let credentials =
+            credentials.filter(|it| (MIN_SECRET_LEN..=MAX_KEY_BYTES).contains(&it.len()));
         Self {
+            credentials: credentials.take(MAX_KEYS).map(str::to_owned).collect(),
             keys: keys.map(str::to_owned).collect(),
             names,
             values: values.into_iter().collect(),

@@ -31,7 +31,7 @@ fn report(json: &[u8], url: &TargetUrl) -> Result<Report, NoReport> {
             json.len()
         )));
     }
-    let report: Report = serde_json::from_slice(json).map_err(|error| {
+    let mut report: Report = serde_json::from_slice(json).map_err(|error| {
         let what = model::text::line(&error.to_string(), 200);
         bad_report(format!(
             "failed to parse the agent's report: {what}; run the same release on the agent and \
@@ -41,6 +41,8 @@ fn report(json: &[u8], url: &TargetUrl) -> Result<Report, NoReport> {
     if report.url != *url {
         return Err(bad_report("the agent's report is for a different target"));
     }
+    // Agents of 0.10.0 do not mask them.
+    report.quotes_mut().for_each(model::mask::in_place);
     escaped(&report).ok_or_else(|| bad_report("failed to escape the text in the agent's report"))
 }
 
