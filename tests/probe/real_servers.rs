@@ -4,7 +4,6 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use model::{CheckId, Era, EraPolicy, Outcome, Reason, Report, Revision, Step, Transport};
 use serde_json::{Value, json};
@@ -86,7 +85,7 @@ impl Expected {
 }
 
 fn with_bearer(mut probe: Probe, token: &str) -> Probe {
-    let value = HeaderValue::from_str(&format!("Bearer {token}")).unwrap();
+    let value = model::header::value(&format!("Bearer {token}")).unwrap();
     probe.headers.insert(AUTHORIZATION, value);
     probe.plan.has_credential = true;
     probe

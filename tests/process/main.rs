@@ -23,6 +23,7 @@ mod figures;
 mod fragile_servers;
 mod gates;
 mod gitops;
+mod header_values;
 mod host_faults;
 mod ignored_warnings;
 mod import;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use dial::internal::EgressProxy;
 use dial::{Dialer, DialerOptions, Origin, TlsOptions};
 use fetch::{Answer, Fetch, FetchError, fetch};
-use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use md5::{Digest as _, Md5};
 use rusty_s3::actions::{GetObject, PutObject};
 use rusty_s3::{Credentials, S3Action, UrlStyle};
@@ -158,7 +158,7 @@ impl Bucket {
         let checksum = STANDARD.encode(Md5::digest(&body));
         let mut headers = HeaderMap::new();
         // Base64 is always valid in a header.
-        if let Ok(value) = HeaderValue::from_str(&checksum) {
+        if let Ok(value) = model::header::value(&checksum) {
             headers.insert(CONTENT_MD5, value);
         }
         let mut action = PutObject::new(&self.bucket, Some(&self.credentials), &object);

@@ -357,7 +357,7 @@ impl Options {
 
 /// Returns the `Authorization` value for a token, or `None` if a header cannot contain the token.
 pub(crate) fn bearer(token: &str) -> Option<HeaderValue> {
-    let mut value = HeaderValue::from_str(&format!("Bearer {token}")).ok()?;
+    let mut value = model::header::value(&format!("Bearer {token}")).ok()?;
     value.set_sensitive(true);
     Some(value)
 }

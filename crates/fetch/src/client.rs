@@ -216,7 +216,7 @@ fn reqwest_proxy(proxy: &Proxy) -> Result<reqwest::Proxy, Failure> {
     let Some(authorization) = proxy.authorization() else {
         return Ok(converted);
     };
-    let mut value = HeaderValue::from_str(authorization).map_err(|_| INVALID)?;
+    let mut value = model::header::value(authorization).map_err(|_| INVALID)?;
     value.set_sensitive(true);
     Ok(converted.custom_http_auth(value))
 }

@@ -68,7 +68,7 @@ impl Jar {
         let pairs: Vec<_> = cookies
             .map(|cookie| format!("{}={}", cookie.name, cookie.value))
             .collect();
-        let mut header = HeaderValue::from_str(&pairs.join("; ")).ok()?;
+        let mut header = model::header::value(&pairs.join("; ")).ok()?;
         header.set_sensitive(true);
         (!pairs.is_empty()).then_some(header)
     }

@@ -157,7 +157,7 @@ pub fn challenge(bytes: &[u8]) {
     assert!(size <= text.len(), "{challenges:?}");
     let found = crate::challenge::bearer([text.as_ref()]);
     assert!(found.is_none_or(|bearer| bearer.scheme == "bearer"));
-    assert!(HeaderValue::from_str(&crate::header::encode(&text)).is_ok());
+    assert!(model::header::value(&crate::header::encode(&text)).is_ok());
 }
 
 /// Generates a syntactically valid response head.

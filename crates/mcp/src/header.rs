@@ -44,7 +44,7 @@ mod tests {
         #[test]
         fn every_value_round_trips_through_a_valid_header(value: String) {
             let header = encode(&value);
-            prop_assert!(http::HeaderValue::from_str(&header).is_ok());
+            prop_assert!(model::header::value(&header).is_ok());
             let decoded = match header.strip_prefix(OPEN).and_then(|h| h.strip_suffix(CLOSE)) {
                 Some(inner) => String::from_utf8(STANDARD.decode(inner).unwrap()).unwrap(),
                 None => header,

@@ -49,7 +49,7 @@ impl HeaderMirror {
                 Value::Number(number) => number.to_string(),
                 Value::Null | Value::Array(_) | Value::Object(_) => return None,
             };
-            HeaderValue::from_str(&text).ok()
+            model::header::value(&text).ok()
         };
         let headers = self.headers.iter();
         headers

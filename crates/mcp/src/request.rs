@@ -93,7 +93,7 @@ impl ProtocolState {
             request
                 .headers
                 .insert(METHOD, HeaderValue::from_static(method));
-            if let Some(name) = name.and_then(|name| HeaderValue::from_str(&name).ok()) {
+            if let Some(name) = name.and_then(|name| model::header::value(&name).ok()) {
                 request.headers.insert(NAME, name);
             }
         }

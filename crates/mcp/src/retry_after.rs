@@ -39,7 +39,7 @@ pub(crate) fn date(text: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http::{HeaderMap, HeaderValue, StatusCode};
+    use http::{HeaderMap, StatusCode};
 
     /// The example date from RFC 9110 §10.2.3. `EPOCH` is its Unix timestamp.
     const DATE: &str = "Fri, 31 Dec 1999 23:59:59 GMT";
@@ -48,7 +48,7 @@ mod tests {
     fn head(headers: &[(&'static str, &str)]) -> Head {
         let mut all = HeaderMap::new();
         for (name, value) in headers {
-            all.insert(*name, HeaderValue::from_str(value).unwrap());
+            all.insert(*name, model::header::value(value).unwrap());
         }
         Head {
             status: StatusCode::TOO_MANY_REQUESTS,

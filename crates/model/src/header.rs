@@ -1,5 +1,7 @@
 //! Validation of HTTP header names and values (RFC 9110 §5.1 and §5.5).
 
+use http::header::{HeaderValue, InvalidHeaderValue};
+
 /// Maximum length of a header name.
 const MAX_NAME_BYTES: usize = 128;
 
@@ -10,10 +12,18 @@ pub fn is_name(text: &str) -> bool {
     (1..=MAX_NAME_BYTES).contains(&text.len()) && text.bytes().all(is_valid)
 }
 
-/// Returns whether `text` is a valid header value: it has no control characters except tab.
+/// Converts text to a header value in UTF-8. The conversions of `http` reject text that is not ASCII.
+///
+/// # Errors
+/// Returns an error if `text` has a control character other than tab.
+pub fn value(text: &str) -> Result<HeaderValue, InvalidHeaderValue> {
+    HeaderValue::from_bytes(text.as_bytes())
+}
+
+/// Returns whether `text` is a valid header [`value`].
 #[must_use]
 pub fn is_value(text: &str) -> bool {
-    text.bytes().all(|b| b == b'\t' || (b >= b' ' && b != 0x7f))
+    value(text).is_ok()
 }
 
 /// Returns whether a header's name suggests that its value is a credential.

@@ -8,7 +8,7 @@ use dial::internal::{EgressProxy, NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
 use dial::{DialError, Dialer, Origin};
 use fetch::internal::reason as failure_reason;
 use fetch::{Client, ClientOptions, Fetch, FetchError};
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, Method, StatusCode, header};
 use model::Reason;
 use resource::internal::Channel;
 use serde_json::Value;
@@ -60,7 +60,7 @@ impl Post {
     pub(crate) fn header(mut self, name: &'static str, value: &str) -> Result<Self, Outcome> {
         let invalid =
             |_| Outcome::dead_letter(format!("the value of `{name}` is not valid in HTTP"));
-        let mut value = HeaderValue::from_str(value).map_err(invalid)?;
+        let mut value = model::header::value(value).map_err(invalid)?;
         value.set_sensitive(name == header::AUTHORIZATION);
         self.headers.insert(name, value);
         Ok(self)

@@ -11,7 +11,7 @@ use auth::internal::{Prediction, latest_prediction, predict_for_user, update_pre
 use auth::{Authorizer, Challenge, Discovered, Fault, Home, Net, Obtained, Refusal};
 use dial::Dialer;
 use http::HeaderMap;
-use http::header::{AUTHORIZATION, HeaderValue};
+use http::header::AUTHORIZATION;
 use mcp::internal::challenge_request as mcp_challenge_request;
 use mcp::{ClientInfo, Command, Findings, Plan, Sequence};
 use model::report::{Auth, AuthState, Certificate, Connection, Credential};
@@ -299,7 +299,7 @@ pub(crate) fn home(job: &Job, connection: Option<&Connection>, typed: Vec<url::U
 
 fn set_bearer_token(headers: &mut HeaderMap, token: &str) {
     // Tokens are validated as visible ASCII when they are parsed.
-    if let Ok(mut value) = HeaderValue::from_str(&format!("Bearer {token}")) {
+    if let Ok(mut value) = model::header::value(&format!("Bearer {token}")) {
         value.set_sensitive(true);
         headers.insert(AUTHORIZATION, value);
     }

@@ -191,7 +191,7 @@ impl Visit<'_> {
     fn own_headers(&self) -> Option<HeaderMap> {
         let user_agent = self.job.headers.get(USER_AGENT).cloned();
         let user_agent = user_agent.unwrap_or_else(|| self.job.contact.user_agent());
-        let origin = HeaderValue::from_str(self.page.origin).ok()?;
+        let origin = model::header::value(self.page.origin).ok()?;
         Some(HeaderMap::from_iter([
             (USER_AGENT, user_agent),
             (ORIGIN, origin),

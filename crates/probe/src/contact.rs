@@ -36,7 +36,7 @@ impl Contact {
             contact => format!("parallax/{version} (+{contact})"),
         };
         // This cannot fail, because a contact is validated as printable ASCII.
-        HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static("parallax"))
+        model::header::value(&text).unwrap_or(HeaderValue::from_static("parallax"))
     }
 }
 

@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::body::TimedBody;
+use crate::body_progress::BodyProgress;
 use crate::clock::now;
-use crate::close_delimited::CloseDelimited;
 use crate::fault::{self, Fault};
 use crate::h3;
 use crate::link::{Link, Sender};
@@ -110,9 +110,9 @@ enum ResponseBody {
 }
 
 impl ResponseBody {
-    /// Returns the next chunk, or `None` at the end of the body. If `may_close` is set, the body
-    /// also ends when the server closes the connection without `close_notify`.
-    async fn next(&mut self, may_close: bool) -> Option<Result<Bytes, Fault>> {
+    /// Returns the next chunk, or `None` at the end of the body. Unless the body so far `is_cut`,
+    /// it also ends when the server ends it in an irregular way that clients accept.
+    async fn next(&mut self, is_cut: bool) -> Option<Result<Bytes, Fault>> {
         let body = match self {
             Self::Stream(body) => body,
             Self::H3(body) => return body.chunk().await,
@@ -123,7 +123,7 @@ impl ResponseBody {
                 Ok(Ok(data)) => return Some(Ok(data)),
                 // Ignore trailers.
                 Ok(Err(_)) => {}
-                Err(error) if may_close && fault::is_unexpected_eof(&error) => return None,
+                Err(error) if !is_cut && fault::is_irregular_end(&error) => return None,
                 Err(error) => return Some(Err(fault::from_hyper(&error, true))),
             }
         }
@@ -164,20 +164,11 @@ async fn perform(
         status: parts.status,
         headers: parts.headers,
     };
-    let mut unframed = match sender {
-        Sender::H1(..) => CloseDelimited::of(&head),
-        Sender::H2(_) | Sender::H3(_) => None,
-    };
+    let mut progress = BodyProgress::of(&head);
     sink.emit(EventKind::Head(head), first_byte.unwrap_or_else(now))
         .await;
-    loop {
-        let may_close = unframed.as_ref().is_some_and(|body| !body.is_cut());
-        let Some(data) = body.next(may_close).await.transpose()? else {
-            break;
-        };
-        if let Some(unframed) = &mut unframed {
-            unframed.record(&data);
-        }
+    while let Some(data) = body.next(progress.is_cut()).await.transpose()? {
+        progress.record(&data);
         sink.emit(EventKind::Chunk(data), now()).await;
     }
     let ended = now();
@@ -366,7 +357,7 @@ fn build_request(
     let all = out.headers_mut();
     *all = request.headers.clone();
     if matches!(sender, Sender::H1(..)) {
-        all.insert(HOST, HeaderValue::from_str(&authority)?);
+        all.insert(HOST, model::header::value(&authority)?);
     }
     // Only the state machine decodes compressed bodies, and its requests have this header.
     let identity = HeaderValue::from_static("identity");

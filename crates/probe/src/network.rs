@@ -3,8 +3,8 @@
 use std::str::FromStr;
 
 use dial::Sni;
+use http::HeaderName;
 use http::uri::Authority;
-use http::{HeaderName, HeaderValue};
 use model::ConnectTo;
 
 /// Connection overrides and optional network checks.
@@ -35,7 +35,7 @@ impl Network {
             connect_to: self.connect_to.clone(),
             sni: self.sni.clone(),
             // This cannot fail, because an authority is visible ASCII.
-            host: host.and_then(|host| HeaderValue::from_str(&host).ok()),
+            host: host.and_then(|host| model::header::value(&host).ok()),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use auth::internal::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName};
 use mcp::internal::PlanOptions;
 use mcp::{ClientInfo, Plan, ToolCall};
 use model::expect::HealthSpec;
@@ -227,7 +227,7 @@ fn headers(spec: &MonitorSpec) -> Result<HeaderMap, TemplateError> {
             problem: format!("{} has an invalid {part}", model::text::line(name, 40)),
         };
         let parsed: HeaderName = name.parse().map_err(|_| invalid("name"))?;
-        let mut value = HeaderValue::from_str(value.expose()).map_err(|_| invalid("value"))?;
+        let mut value = model::header::value(value.expose()).map_err(|_| invalid("value"))?;
         value.set_sensitive(true);
         headers.append(parsed, value);
     }

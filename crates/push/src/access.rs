@@ -155,7 +155,7 @@ fn url_parts(url: &Url) -> Vec<String> {
 }
 
 fn sensitive_header(field: &str, text: &str) -> Result<HeaderValue, String> {
-    let value = HeaderValue::from_str(text);
+    let value = model::header::value(text);
     let mut value = value.map_err(|_| {
         format!("{field}: contains characters that are not allowed in an HTTP header")
     })?;

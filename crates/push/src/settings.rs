@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use http::header::{HeaderName, HeaderValue};
+use http::header::HeaderName;
 use serde::{Deserialize, Deserializer, de};
 use url::{Host, Url};
 
@@ -153,7 +153,7 @@ impl Settings {
                 ));
             }
             if let Header::Text(text) = header
-                && HeaderValue::from_str(text).is_err()
+                && model::header::value(text).is_err()
             {
                 return Err(format!(
                     "headers.{shown}: the value contains characters that are not allowed in an HTTP header"

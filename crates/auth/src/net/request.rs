@@ -35,7 +35,7 @@ pub(super) fn build(
         .body(Full::new(outgoing.body))
         .map_err(|_| invalid("the URL"))?;
     let headers = request.headers_mut();
-    let host = host.map_or_else(|| HeaderValue::from_str(&authority), Ok);
+    let host = host.map_or_else(|| model::header::value(&authority), Ok);
     let host = host.map_err(|_| invalid("the host"))?;
     headers.insert(header::HOST, host);
     headers.insert(header::ACCEPT, HeaderValue::from_static("application/json"));
@@ -46,7 +46,7 @@ pub(super) fn build(
     headers.insert(header::USER_AGENT, user_agent);
     headers.extend(outgoing.headers);
     if let Some(authorization) = outgoing.authorization {
-        let value = HeaderValue::from_str(authorization.expose());
+        let value = model::header::value(authorization.expose());
         let mut value = value.map_err(|_| invalid("the Authorization header"))?;
         value.set_sensitive(true);
         headers.insert(header::AUTHORIZATION, value);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use http::HeaderValue;
 use model::TargetUrl;
 use parking_lot::Mutex;
 
@@ -152,7 +151,7 @@ fn read_key_file(path: &Path) -> Result<String, Error> {
 /// Trims a key and checks that it can be sent. `origin` names where it came from.
 pub(crate) fn checked_key(origin: &str, text: &str) -> Result<String, Error> {
     let key = input::text::trim(text);
-    if HeaderValue::from_str(key).is_ok() {
+    if model::header::value(key).is_ok() {
         return Ok(key.to_owned());
     }
     Err(Error::Key {

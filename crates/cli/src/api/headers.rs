@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName};
 use parking_lot::Mutex;
 
 use super::{Error, redact_keys};
@@ -55,7 +55,7 @@ fn parse(text: &str) -> Result<HeaderMap, String> {
         let malformed = || format!("line {number}: expected a header such as `Name: value`");
         let (name, value) = line.split_once(':').ok_or_else(malformed)?;
         let name = HeaderName::try_from(name.trim()).map_err(|_| malformed())?;
-        let mut value = HeaderValue::try_from(value.trim()).map_err(|_| malformed())?;
+        let mut value = model::header::value(value.trim()).map_err(|_| malformed())?;
         if RESERVED.contains(&name.as_str()) {
             return Err(format!(
                 "line {number}: the CLI sets `{name}` itself; let the proxy read another header"

@@ -23,7 +23,9 @@ impl Options {
                 .headers_file()
                 .and_then(|path| headers::read(path).ok())
                 .unwrap_or_default();
-            let values = sent.values().filter_map(|value| value.to_str().ok());
+            let values = sent
+                .values()
+                .filter_map(|value| str::from_utf8(value.as_bytes()).ok());
             for secret in values.chain(key).filter(|it| it.len() >= MIN_SECRET_LEN) {
                 *detail = detail.replace(secret, "(hidden)");
             }

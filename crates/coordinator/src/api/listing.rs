@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse as _, Response};
+use http::header;
 use http::request::Parts;
-use http::{HeaderValue, header};
 use serde::Serialize;
 use url::form_urlencoded;
 
@@ -102,7 +102,7 @@ impl Listing {
             .append_pair("cursor", next)
             .finish();
         // A relative reference stays correct behind a proxy that adds a path prefix.
-        if let Ok(link) = HeaderValue::from_str(&format!("<?{query}>; rel=\"next\"")) {
+        if let Ok(link) = model::header::value(&format!("<?{query}>; rel=\"next\"")) {
             response.headers_mut().insert(header::LINK, link);
         }
         response

@@ -245,7 +245,7 @@ async fn monitor_response(
     options: MonitorOptions,
     dry_run: Option<PutChange>,
 ) -> Result<Response, Problem> {
-    let tag = HeaderValue::from_str(&format!("\"{}\"", monitor.generation));
+    let tag = model::header::value(&format!("\"{}\"", monitor.generation));
     let managed_by = registry::managed_by(&state.store, &monitor.id).await?;
     let source = Ownership::read(&state.store, &monitor.id).await?.source;
     let (load, warnings) =

@@ -12,7 +12,7 @@ use axum::extract::{Path, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use http::StatusCode;
-use http::header::{self, HeaderMap, HeaderValue};
+use http::header::{self, HeaderMap};
 use http::uri::Authority;
 use resource::{Resource, StatusPageSpec};
 use serde::Deserialize;
@@ -217,7 +217,7 @@ fn send(file: &File, age: Duration, ancestors: &[String], request: &HeaderMap) -
         (header::CONTENT_SECURITY_POLICY, &policy),
     ];
     for (name, value) in headers {
-        if let Ok(value) = HeaderValue::from_str(value) {
+        if let Ok(value) = model::header::value(value) {
             response.headers_mut().insert(name, value);
         }
     }
@@ -259,8 +259,10 @@ mod tests {
             ("gzip;q=0", false),
             ("br", false),
         ] {
-            let headers =
-                HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_static(value))]);
+            let headers = HeaderMap::from_iter([(
+                header::ACCEPT_ENCODING,
+                http::HeaderValue::from_static(value),
+            )]);
             assert_eq!(accepts_gzip(&headers), expected, "{value}");
         }
     }

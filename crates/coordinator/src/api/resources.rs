@@ -11,7 +11,7 @@ use api_types::monitors::{ManagedBy, PutChange};
 use api_types::resources as wire;
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, StatusCode, header};
 use model::monitor::FieldError;
 use resource::internal::{OptionSet, Options};
 use resource::{Action, Batch, Effect, Kind, Put, Reason, Rejection, Resource, Spec};
@@ -229,7 +229,7 @@ fn to_wire(resource: Resource<Spec>, options: &Options) -> wire::Resource {
 }
 
 fn respond(status: StatusCode, body: wire::Resource) -> Response {
-    let tag = HeaderValue::from_str(&format!("\"{}\"", body.generation));
+    let tag = model::header::value(&format!("\"{}\"", body.generation));
     let mut response = (status, axum::Json(body)).into_response();
     if let Ok(tag) = tag {
         response.headers_mut().insert(header::ETAG, tag);

@@ -198,7 +198,7 @@ pub(super) fn route(dialer: Dialer, spec: &MonitorSpec) -> (Dialer, Home) {
         way: Way {
             connect_to: spec.connect_to.clone(),
             sni: spec.sni.as_ref().and_then(|name| name.parse().ok()),
-            host: host.and_then(|host| HeaderValue::from_str(host).ok()),
+            host: host.and_then(|host| model::header::value(host).ok()),
         },
         user_agent: HeaderValue::from_static(concat!("parallax/", env!("CARGO_PKG_VERSION"))),
     };

@@ -4,7 +4,6 @@
 //! Each trial repeats the era's cheapest request with an `Origin` header. The same request already
 //! succeeded without the header, so any difference is caused by the origin.
 
-use http::HeaderValue;
 use http::header::ORIGIN;
 use model::expect::WebOrigin;
 use model::{CheckId, Transport};
@@ -28,7 +27,7 @@ impl Sequence {
         let wanted = if must_accept { "accepted" } else { "refused" };
         let description = format!("Origin {origin}, expected to be {wanted}");
         let mut trial = self.valid_trial(CheckId::OriginExpected, description);
-        let value = HeaderValue::from_str(origin.as_str()).ok()?;
+        let value = model::header::value(origin.as_str()).ok()?;
         trial.request.headers.insert(ORIGIN, value);
         trial.accepts = if must_accept { is_accepted } else { is_refused };
         // A broken connection does not show whether the origin was refused, so it only counts as a

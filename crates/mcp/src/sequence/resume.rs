@@ -3,7 +3,6 @@
 
 use std::time::Instant;
 
-use http::HeaderValue;
 use model::{CheckId, Era, Reason, Step, Transport};
 
 use super::Sequence;
@@ -37,7 +36,7 @@ impl Sequence {
             return false;
         };
         let (Ok(last_id), Some(at)) = (
-            HeaderValue::from_str(id),
+            model::header::value(id),
             now.checked_add(retry.unwrap_or(DEFAULT_RETRY)),
         ) else {
             return false;

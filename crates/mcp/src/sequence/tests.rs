@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use http::{HeaderMap, HeaderName, Method, StatusCode};
 use model::{Client, Era, EraPolicy, Revision, Severity, TargetUrl, Transport};
 use serde_json::json;
 
@@ -266,7 +266,7 @@ fn play(
         for (name, value) in headers {
             map.append(
                 HeaderName::from_static(name),
-                HeaderValue::from_str(value).unwrap(),
+                model::header::value(value).unwrap(),
             );
         }
         Head {

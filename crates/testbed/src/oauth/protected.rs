@@ -7,7 +7,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use http::{HeaderMap, HeaderValue, Method, Uri};
+use http::{HeaderMap, Method, Uri};
 
 use super::{Flaw, State};
 use crate::server::streamable::{self, empty};
@@ -51,7 +51,7 @@ pub(super) async fn handle(
         Flaw::UnnamedMetadata => "Bearer scope=\"mcp:read\"".to_owned(),
         _ => format!("Bearer resource_metadata=\"{metadata}\", scope=\"mcp:read\""),
     };
-    if let Ok(challenge) = HeaderValue::from_str(&challenge) {
+    if let Ok(challenge) = model::header::value(&challenge) {
         response.headers_mut().insert("www-authenticate", challenge);
     }
     response

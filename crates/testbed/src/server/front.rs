@@ -190,7 +190,7 @@ async fn sticky(message: &Value, request: Request, next: Next) -> Response {
     } else {
         (empty(404), "route=another-replica".to_owned())
     };
-    if let Ok(value) = HeaderValue::from_str(&format!("{cookie}; Path=/")) {
+    if let Ok(value) = model::header::value(&format!("{cookie}; Path=/")) {
         response.headers_mut().insert(SET_COOKIE, value);
     }
     response
@@ -198,7 +198,7 @@ async fn sticky(message: &Value, request: Request, next: Next) -> Response {
 
 fn redirect(status: u16, location: &str) -> Response {
     let mut response = empty(status);
-    if let Ok(location) = HeaderValue::from_str(location) {
+    if let Ok(location) = model::header::value(location) {
         response.headers_mut().insert(LOCATION, location);
     }
     response

@@ -81,7 +81,7 @@ pub(crate) fn collect(
             return Err(HeaderError::Reserved(shown));
         }
         let value = expand(&shown, input::text::trim(value), &variable)?;
-        let mut value = HeaderValue::from_str(&value).map_err(|_| HeaderError::Value(shown))?;
+        let mut value = model::header::value(&value).map_err(|_| HeaderError::Value(shown))?;
         value.set_sensitive(true);
         headers.append(parsed, value);
     }
@@ -100,7 +100,7 @@ fn bearer(path: &Path) -> Result<HeaderValue, HeaderError> {
     if token.is_empty() {
         return Err(bad("the file is empty"));
     }
-    let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
+    let mut value = model::header::value(&format!("Bearer {token}"))
         .map_err(|_| bad("the token contains characters that are not allowed in an HTTP header"))?;
     value.set_sensitive(true);
     Ok(value)
@@ -108,7 +108,7 @@ fn bearer(path: &Path) -> Result<HeaderValue, HeaderError> {
 
 /// Builds a sensitive `Authorization` header value from a bearer token.
 pub(crate) fn bearer_header(token: &auth::Secret) -> Result<HeaderValue, HeaderError> {
-    let value = HeaderValue::from_str(&format!("Bearer {}", token.expose()));
+    let value = model::header::value(&format!("Bearer {}", token.expose()));
     let illegal = |_| HeaderError::Value("Authorization".to_owned());
     let mut value = value.map_err(illegal)?;
     value.set_sensitive(true);

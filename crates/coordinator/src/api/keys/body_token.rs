@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
-use http::{HeaderValue, StatusCode, header};
+use http::{StatusCode, header};
 use serde_json::Value;
 
 use crate::access::callers::Access;
@@ -27,7 +27,7 @@ pub(super) async fn to_header(access: &Access, request: Request) -> Result<Reque
         })?;
     let json: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let token = json["metadata"]["token"].as_str();
-    let value = token.map(|token| HeaderValue::from_str(&format!("Bearer {}", token.trim())));
+    let value = token.map(|token| model::header::value(&format!("Bearer {}", token.trim())));
     if let Some(Ok(mut value)) = value {
         value.set_sensitive(true);
         parts.headers.insert(header::AUTHORIZATION, value);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::{HeaderMap, HeaderName, HeaderValue, header};
+use http::{HeaderMap, HeaderName, header};
 
 /// The headers that describe the connection or the body, which the HTTP client sets.
 const RESERVED: [HeaderName; 5] = [
@@ -125,7 +125,7 @@ impl Header {
                 format!("Basic {encoded}")
             }
         };
-        let value = HeaderValue::from_str(&text);
+        let value = model::header::value(&text);
         let mut value =
             value.map_err(|_| "contains characters that are not allowed in an HTTP header")?;
         value.set_sensitive(true);
