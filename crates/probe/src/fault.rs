@@ -58,16 +58,27 @@ pub(crate) fn from_hyper(error: &hyper::Error, has_head: bool) -> Fault {
     // An HTTP/2 error code is the server's own statement, so it stays.
     let is_cut = reason == Reason::HttpConnClosed && h2_cause(error).is_none_or(h2::Error::is_io);
     let detail = match (is_cut, has_head) {
+        _ if h2_cause(error).is_some_and(is_reset_without_error) => {
+            "the server reset the HTTP/2 stream before its reply was complete".to_owned()
+        }
         (true, false) => "the server closed the connection before it replied".to_owned(),
         (true, true) => "the server closed the connection before its reply was complete".to_owned(),
-        (false, _) => model::text::line(&error_chain(error), 200),
+        (false, _) => model::mask::line(&error_chain(error), 200),
     };
     Fault { reason, detail }
 }
 
-/// Returns whether the server closed the connection, without a reset and without `close_notify`.
-pub(crate) fn is_unexpected_eof(error: &hyper::Error) -> bool {
-    io_cause(error).is_some_and(|io| io.kind() == io::ErrorKind::UnexpectedEof)
+/// Returns whether the server closed an HTTP/1 connection without a reset and without `close_notify`,
+/// or reset an HTTP/2 stream with `NO_ERROR`.
+pub(crate) fn is_irregular_end(error: &hyper::Error) -> bool {
+    match h2_cause(error) {
+        Some(h2) => is_reset_without_error(h2),
+        None => io_cause(error).is_some_and(|io| io.kind() == io::ErrorKind::UnexpectedEof),
+    }
+}
+
+fn is_reset_without_error(error: &h2::Error) -> bool {
+    error.is_reset() && error.is_remote() && error.reason() == Some(h2::Reason::NO_ERROR)
 }
 
 fn h2_cause(error: &hyper::Error) -> Option<&h2::Error> {

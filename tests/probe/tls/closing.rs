@@ -1,4 +1,4 @@
-//! Servers that close a connection without `close_notify`, or that renegotiate.
+//! Servers that close a connection without `close_notify`, reset a stream, or renegotiate.
 
 use std::collections::BTreeMap;
 
@@ -56,6 +56,34 @@ async fn probe_fails_only_if_the_reply_is_cut() {
             .any(|client| client.support == Support::Fails);
         assert_eq!((is_failed, blames), (!works, !works), "{case}: {summary}");
         assert_eq!(summary.contains("renegotiation"), case == "renegotiation");
+    }
+}
+
+#[tokio::test]
+async fn a_reset_without_an_error_fails_only_if_the_reply_is_cut() {
+    let Some(real) = real::installed() else {
+        return;
+    };
+    // The first server writes the certificates.
+    let (_first, folder) = start(&real);
+    let mut node = real::node(&real);
+    node.arg(real::fixture("clients/h2_reset.mjs"));
+    node.args(["server.pem", "server.key"].map(|name| folder.path().join(name)));
+    let server = RealServer::start(node, &["{port}"]);
+
+    for case in ["json", "length", "cut-json", "cut-length"] {
+        let mut probe = Probe::of(&url(&server, case));
+        probe.ca_file.push(folder.path().join("ca.pem"));
+        let report = probe.report().await;
+
+        let (summary, is_cut) = (&report.summary, case.starts_with("cut"));
+        let reason = is_cut.then_some(Reason::HttpConnClosed);
+        assert_eq!(report.outcome.reason(), reason, "{case}: {summary}");
+        assert_eq!(
+            summary.contains("reset the HTTP/2 stream"),
+            is_cut,
+            "{case}: {summary}"
+        );
     }
 }
 
