@@ -61,6 +61,7 @@ use crate::fleet::peering::Peering;
 use crate::history::rollups::Rollups;
 use crate::identity::acme::AcmeHealth;
 use crate::monitors::contracts::Contracts;
+use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::notifications::Notifier;
 use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
@@ -87,6 +88,7 @@ pub(crate) struct Sources {
     pub(crate) peering: Arc<Peering>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) contracts: Arc<Contracts>,
+    pub(crate) maintenance: Arc<MaintenanceSchedule>,
     pub(crate) resources: Arc<Resources>,
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) deploys: Arc<Deploys>,

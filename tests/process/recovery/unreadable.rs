@@ -25,6 +25,12 @@ async fn damage(store: &impl Store) {
     for depth in [1, 120, 121, 123] {
         put_nested(store, &format!("depth-{depth}"), depth).await;
     }
+    for (name, cron) in [("misspelt", "0 3 15W5 * *"), ("window", "0 3 32 * *")] {
+        let maintenance = json!([{ "cron": cron, "for": "1h" }]);
+        let spec = json!({ "url": "http://127.0.0.1:9/", "maintenance": maintenance });
+        let (id, spec) = (name.parse().unwrap(), serde_json::from_value(spec).unwrap());
+        store.put_monitor(&id, spec).await.unwrap();
+    }
     let mut rows = Transaction::new();
     for (collection, id) in [
         (Collection::named("monitor-options"), "depth-1"),
@@ -41,13 +47,14 @@ async fn damage(store: &impl Store) {
 async fn assert_reported_until_repaired(rig: &Rig) {
     let incident = incident(rig, "unreadable_rows").await;
     assert_eq!(incident["severity"], "critical");
-    let names = "monitor depth-121, monitor depth-123, options of monitor depth-1, agent eu-9, API key abc, SLO old.";
+    let names = "monitor depth-121, monitor depth-123, options of monitor depth-1, agent eu-9, API key abc, SLO old, maintenance window of monitor window.";
     assert!(
         incident["summary"].as_str().unwrap().contains(names),
         "{incident}"
     );
 
     rig.put(json!({})).await;
+    rig.put_at("monitors/window", json!({})).await;
     let page = rig.get("monitors?limit=1&cursor=depth-120").await;
     assert_eq!(page["monitors"][0]["id"], "docs");
     rig.until("monitors/depth-120/status", 60, |it| {

@@ -156,7 +156,12 @@ impl Incidents {
         let mut search = Search::default();
         loop {
             match search.check(&self.sources.store).await {
-                Ok(rows) => {
+                Ok(mut rows) => {
+                    let windows = self.sources.maintenance.unreadable().into_iter();
+                    rows.extend(windows.map(|id| UnreadableRow {
+                        name: format!("maintenance window of monitor {id}"),
+                        prevents_paging: false,
+                    }));
                     let logged = self.unreadable.lock().replace(rows.clone());
                     let logged = BTreeSet::from_iter(logged.unwrap_or_default());
                     for row in rows.iter().filter(|row| !logged.contains(row)) {

@@ -98,6 +98,8 @@ struct State {
     monitors: BTreeMap<MonitorId, MonitorMaintenance>,
     /// When each monitor must next be checked.
     due: BTreeSet<(Timestamp, MonitorId)>,
+    /// The monitors with a stored window that cannot be read, and is therefore not in effect.
+    unreadable: BTreeSet<MonitorId>,
     /// Time of the latest check.
     checked: Timestamp,
 }
@@ -160,15 +162,26 @@ impl MaintenanceSchedule {
     pub(crate) fn set(&self, monitor: &Monitor) {
         let windows = monitor.spec.maintenance.iter();
         let windows: Vec<Window> = windows.filter_map(|spec| Window::read(spec).ok()).collect();
+        if windows.len() < monitor.spec.maintenance.len() {
+            self.lock().unreadable.insert(monitor.id.clone());
+        } else {
+            self.lock().unreadable.remove(&monitor.id);
+        }
         if windows.is_empty() && !self.lock().monitors.contains_key(&monitor.id) {
             return; // most monitors have no maintenance
         }
         self.change(&monitor.id, |known| known.windows = windows);
     }
 
+    /// Returns the monitors that have a window that cannot be read.
+    pub(crate) fn unreadable(&self) -> BTreeSet<MonitorId> {
+        self.lock().unreadable.clone()
+    }
+
     /// Removes a deleted monitor.
     pub(crate) fn remove(&self, id: &MonitorId) {
         let mut state = self.lock();
+        state.unreadable.remove(id);
         if let Some(due) = state.monitors.remove(id).and_then(|known| known.due) {
             state.due.remove(&(due, id.clone()));
         }

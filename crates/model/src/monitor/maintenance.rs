@@ -62,12 +62,52 @@ pub fn length_problem(from: Timestamp, until: Timestamp) -> Option<String> {
     })
 }
 
+fn is_surplus(text: &str) -> bool {
+    !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_digit() || b"#LW*?".contains(&byte))
+}
+
+/// Removes the text after `W`.
+fn corrected_day(day: &str) -> &str {
+    match day.split_once('W') {
+        Some((number, rest)) if is_surplus(rest) => &day[..=number.len()],
+        Some(_) | None => day,
+    }
+}
+
+/// Removes the text between a weekday and a final `L`. No weekday's name has an `L`.
+fn corrected_weekday(weekday: &str) -> String {
+    let parts = weekday.strip_suffix('L');
+    let parts = parts.and_then(|start| Some(start.split_at(start.find(['#', 'L'])?)));
+    match parts {
+        Some((name, between)) if between != "#" && is_surplus(between) => format!("{name}L"),
+        Some(_) | None => weekday.to_owned(),
+    }
+}
+
 impl WindowSpec {
     /// Returns the start and end of a one-off window, or `None` if either is missing or invalid.
     #[must_use]
     pub fn once(&self) -> Option<(Timestamp, Timestamp)> {
         let time = |text: &Option<String>| text.as_ref()?.parse::<Timestamp>().ok();
         Some((time(&self.from)?, time(&self.until)?))
+    }
+
+    /// Returns `cron` without the surplus text in days such as `15W5` and `5#2L`, or `None` if it has
+    /// none. Stored windows have such days, which have always meant `15W` and `5L`.
+    #[must_use]
+    pub fn corrected_cron(&self) -> Option<String> {
+        let cron = self.cron.as_ref()?.to_ascii_uppercase();
+        let written = Vec::from_iter(cron.split_whitespace());
+        let [minute, hour, days, month, weekdays] = written[..] else {
+            return None;
+        };
+        let days = Vec::from_iter(days.split(',').map(corrected_day)).join(",");
+        let weekdays = Vec::from_iter(weekdays.split(',').map(corrected_weekday)).join(",");
+        let corrected = [minute, hour, &days, month, &weekdays];
+        (written != corrected).then(|| corrected.join(" "))
     }
 
     /// Validates the field values. The syntax of `cron` and `time_zone` is validated outside this

@@ -164,6 +164,14 @@ impl MonitorSpec {
 
     fn maintenance_warnings(&self, warnings: &mut Vec<FieldError>) {
         for (n, window) in self.maintenance.iter().enumerate() {
+            if let Some(corrected) = window.corrected_cron() {
+                let detail = format!(
+                    "`cron` has surplus text in a day, and is read as `{}`; write that instead",
+                    line(&corrected, 80)
+                );
+                warnings.push(FieldError::new(format!("/maintenance/{n}/cron"), detail));
+            }
+
             let fields = window.cron.iter().flat_map(|cron| cron.split_whitespace());
             let [_, _, day, _, weekday] = fields.collect::<Vec<_>>()[..] else {
                 continue;
@@ -339,6 +347,20 @@ mod tests {
             let window = json!({ "cron": format!("0 0 {days}"), "for": "1h" });
             let found = warnings(json!({ "maintenance": [window] }));
             assert_eq!(found.contains("`WED#1`"), is_either, "{days}");
+        }
+    }
+
+    #[test]
+    fn a_day_with_surplus_text_is_corrected_with_a_warning() {
+        for (days, corrected) in [("15W5 * *", true), ("15W * *", false), ("* * 5#L", false)] {
+            let window = json!({ "cron": format!("0 0 {days}"), "for": "1h" });
+            let found = warnings(json!({ "maintenance": [window] }));
+            assert_eq!(
+                found.contains("is read as `0 0 15W * *`"),
+                corrected,
+                "{days}"
+            );
+            assert_eq!(found.contains("surplus"), corrected, "{days}");
         }
     }
 

@@ -38,6 +38,7 @@ pub(super) async fn build(
         peering: parts.agents.peering.clone(),
         credentials: parts.monitors.credentials.clone(),
         contracts: parts.monitors.contracts.clone(),
+        maintenance: parts.monitors.maintenance.schedule.clone(),
         resources: parts.resources.clone(),
         notifier: notifier.clone(),
         deploys: deploys.clone(),

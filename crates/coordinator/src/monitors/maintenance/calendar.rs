@@ -65,7 +65,9 @@ impl Window {
             .seconds(Seconds::Disallowed)
             .year(Year::Disallowed)
             .build();
-        let pattern = spec.cron.as_deref().unwrap_or_default();
+        let corrected = spec.corrected_cron();
+        let pattern = corrected.as_ref().or(spec.cron.as_ref());
+        let pattern = pattern.map_or("", String::as_str);
         let cron = parser.parse(pattern).map_err(|error| cron_error(&error))?;
         let duration = spec
             .lasts
@@ -219,6 +221,24 @@ mod tests {
         )
     }
 
+    /// The meanings are those in the changelog of croner 5.1.0 and 5.1.2, which began to reject these days.
+    #[test]
+    fn days_with_surplus_text_keep_their_meaning() {
+        for (days, expected) in [
+            ("15W5 * *", "2026-02-16"),
+            ("20,lw5 * *", "2026-02-20"),
+            ("LW5 * *", "2026-02-27"),
+            ("* * 5#2L", "2026-02-27"),
+            ("* * 4LL", "2026-02-26"),
+            ("* * SAT#L,wed#2L", "2026-02-25"),
+            ("* * 2-3#1L", "2026-02-24"),
+        ] {
+            let window = window(&format!(r#"{{"cron":"0 3 {days}","for":"1h"}}"#));
+            let next = at(&window, "2026-02-01T00:00:00Z").1;
+            assert_eq!(next, format!("{expected}T03:00:00Z"), "{days}");
+        }
+    }
+
     #[test]
     fn both_spellings_of_the_first_wednesday_match_only_that_day() {
         for days in ["* * WED#1", "1-7 * +WED"] {
@@ -277,6 +297,8 @@ mod tests {
             (r#"{"cron":"0 3 * *","for":"2h"}"#, "/cron"),
             (r#"{"cron":"0 0 3 * * SUN","for":"2h"}"#, "/cron"),
             (r#"{"cron":"61 3 * * *","for":"2h"}"#, "/cron"),
+            (r#"{"cron":"0 3 15W-20 * *","for":"2h"}"#, "/cron"),
+            (r#"{"cron":"0 3 * * LL","for":"2h"}"#, "/cron"),
             (r#"{"cron":"0 0 30 2 *","for":"2h"}"#, "/cron"),
             (r#"{"cron":"* * * * *","for":"1m"}"#, "/for"),
             (r#"{"cron":"0 * * * *","for":"2h"}"#, "/for"),
