@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use coordinator::{Config, Storage};
 use serde_json::{Value, json};
-use store::{Kind, MemoryStore, Store as _};
+use store::{Collection, Kind, MemoryStore, Store as _, Transaction};
 use support::http_client::send;
 use support::issuer::{CERTIFICATE, KEY, KEY_ID, Provider};
 use support::mesh::{Agent, Coordinator};
@@ -664,4 +664,51 @@ async fn no_other_server_stands_in_for_a_named_issuer() {
     let paths = oauth.paths();
     assert!(paths.iter().all(|path| path.contains("typo")), "{paths:?}");
     coordinator.stop().await;
+}
+
+/// Release 0.10.0 stores the issuer in a row of its own, and no pin in the credential's entry.
+#[tokio::test(flavor = "multi_thread")]
+async fn issuer_stored_by_an_older_release_is_the_pin() {
+    const ISSUERS: Collection = Collection::named("token-issuers");
+    let oauth = Walled::start(Dialect::Modern, Flaw::None).await.unwrap();
+    let coordinator = Coordinator::start().await;
+    let client =
+        json!({ "grant": "client_credentials", "client_id": CLIENT.0, "client_secret": CLIENT.1 });
+    coordinator
+        .put(
+            "docs",
+            &json!({ "url": oauth.url(), "authorization": client }),
+        )
+        .await;
+    until(&coordinator, "a token", |status| {
+        status["credential"]["state"] == "ok"
+    })
+    .await;
+    let store = coordinator.memory();
+    let stopped = coordinator.stop().await;
+
+    let row = store.read_entry(ISSUERS, "docs").await.unwrap().unwrap();
+    assert_eq!(
+        serde_json::from_slice::<String>(&row).unwrap(),
+        oauth.issuer()
+    );
+    let bytes = store
+        .entry(Kind::Credential, "docs")
+        .await
+        .unwrap()
+        .unwrap();
+    let mut entry: Value = serde_json::from_slice(&bytes).unwrap();
+    entry.as_object_mut().unwrap().remove("pin").unwrap();
+    entry["access"]["got_at"] = json!(1);
+    entry["access"]["ends_at"] = json!(2);
+    let former = format!("{}/former", oauth.issuer());
+    let older = Transaction::new()
+        .put(Kind::Credential, "docs", entry.to_string().into_bytes())
+        .put(ISSUERS, "docs", json!(former).to_string().into_bytes());
+    store.commit(older).await.map(drop).unwrap();
+
+    let coordinator = stopped.start().await;
+    let has_warning = |status: &Value| status["credential"]["detail"].to_string().contains(&former);
+    until(&coordinator, "a warning", has_warning).await;
+    assert_eq!(oauth.token_requests().len(), 1);
 }

@@ -22,6 +22,10 @@ pub struct CredentialRequest {
     /// Contents of the file that `parallax auth login` writes, for the `token_set` grant.
     #[serde(default, serialize_with = "expose")]
     pub tokens: Option<Secret>,
+    /// Issuer to accept for the stored client secret or private key. It must be the issuer that the
+    /// target names instead of the pinned one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
 }
 
 /// Serializes the real value. `Secret` would otherwise write a redaction marker.

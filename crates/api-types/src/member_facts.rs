@@ -66,6 +66,9 @@ pub struct MemberFacts {
     /// The URL for `parallax auth login`, if the monitor's login has ended. Absent if it may contain a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,
+    /// The issuer that the server names instead of the pinned one, if `cause` is `issuer_changed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub new_issuer: Option<String>,
     /// The regions that a release has missed, if that is the problem.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,

@@ -39,6 +39,8 @@ pub enum Credential {
     },
     /// A person's login whose stored tokens have not been read since a start or an edit.
     UnloadedLogin,
+    /// An OAuth client whose stored state has not been read since a start.
+    UnloadedClient,
     /// The monitor needs a person's login, and has none yet.
     AwaitingLogin,
     /// The tokens of a person's login can no longer be renewed.
@@ -54,6 +56,8 @@ pub enum Credential {
     RenewalLimited,
     /// The target has also rejected the token that replaced a rejected one.
     NewTokenRejected,
+    /// No token is requested, because the server names an issuer that the credential does not belong to.
+    IssuerChanged(IssuerChange),
     /// The authorization server does not issue tokens.
     IssuerDown {
         /// Time of the first failed token request.
@@ -61,6 +65,53 @@ pub enum Credential {
         /// The error of the latest request, if it is known.
         detail: Option<String>,
     },
+}
+
+/// A server's move away from the issuer of a monitor's client. Each issuer is a plain shell word.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IssuerChange {
+    /// The issuer that the credential belongs to.
+    pub pinned: String,
+    /// The issuer that the server names.
+    pub named: String,
+}
+
+impl IssuerChange {
+    /// Returns a sentence about the change and its effect.
+    #[must_use]
+    pub fn explanation(&self) -> String {
+        format!(
+            "Parallax requests no token, because the server names the issuer {} instead of {}",
+            self.named, self.pinned
+        )
+    }
+
+    /// Returns an issuer as the command names it. It has no scheme, because messages alter every `://`
+    /// and `www.` to disable a server's links.
+    #[must_use]
+    pub fn argument(issuer: &str) -> String {
+        let rest = issuer.split_once("://").map_or(issuer, |(_, rest)| rest);
+        rest.replace("://", "%3A//").replace("www.", "www%2E")
+    }
+
+    /// Returns a sentence that ends with the command that accepts the issuer `named`.
+    #[must_use]
+    pub fn advice(monitor: &str, named: &str) -> String {
+        let named = Self::argument(named);
+        format!(
+            "If you trust that issuer with the client's credential, run: parallax auth accept-issuer {named} --monitor {monitor}"
+        )
+    }
+
+    /// Returns the explanation and the advice.
+    #[must_use]
+    pub fn summary(&self, monitor: &str) -> String {
+        format!(
+            "{}. {}",
+            self.explanation(),
+            Self::advice(monitor, &self.named)
+        )
+    }
 }
 
 impl Credential {
@@ -165,6 +216,7 @@ impl Access {
             Credential::Renewable
             | Credential::RenewableLogin { .. }
             | Credential::UnloadedLogin
+            | Credential::UnloadedClient
             | Credential::LoginEnded {
                 is_revoked: false, ..
             }
@@ -173,12 +225,16 @@ impl Access {
             {
                 None
             }
-            Credential::Expired | Credential::AwaitingLogin | Credential::IssuerDown { .. } => None,
+            Credential::Expired
+            | Credential::AwaitingLogin
+            | Credential::IssuerChanged(_)
+            | Credential::IssuerDown { .. } => None,
             Credential::Stored if self.is_near_rotation => Some(Lockout::AfterRotation),
             Credential::Stored
             | Credential::Renewable
             | Credential::RenewableLogin { .. }
             | Credential::UnloadedLogin
+            | Credential::UnloadedClient
             | Credential::LoginEnded { .. }
             | Credential::RenewalLimited
             | Credential::NewTokenRejected => self.is_near_deploy.then_some(Lockout::AfterDeploy),
@@ -226,9 +282,17 @@ impl Assessment {
         self.with_login(&access.credential)
     }
 
-    /// Attributes a refusal to the end of a login, or waits for a token that may end the refusal.
+    /// Attributes a refusal to the end of a login or to a change of the issuer, or waits for a token
+    /// that may end the refusal.
     fn with_login(mut self, credential: &Credential) -> Self {
         if self.verdict != Verdict::AuthWalled || self.impact != Impact::Unseen {
+            return self;
+        }
+
+        if matches!(credential, Credential::IssuerChanged(_))
+            && self.error != Some(Reason::WafChallenge)
+        {
+            self.cause = Cause::IssuerChanged;
             return self;
         }
 

@@ -27,8 +27,8 @@ mod usual;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::access::{
-        AFTER_DEPLOY, Access, Answer, Credential, LATE_DEPLOY, Lockout, RENEWAL_GRACE, is_counted,
-        is_refusal, is_serving,
+        AFTER_DEPLOY, Access, Answer, Credential, IssuerChange, LATE_DEPLOY, Lockout,
+        RENEWAL_GRACE, is_counted, is_refusal, is_serving,
     };
     pub use crate::concern::Concern;
     pub use crate::episode::{Closure, first_failure};

@@ -110,6 +110,8 @@ pub enum Cause {
     RenewalLimited,
     /// It rejects the token of a person's login that has ended.
     LoginEnded,
+    /// It names another issuer than the one that the monitor's client belongs to.
+    IssuerChanged,
     /// It rate-limits the monitor.
     RateLimit,
     /// It has never accepted the monitor.

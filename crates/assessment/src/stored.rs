@@ -57,6 +57,7 @@ codes! { Cause {
     CredentialRejected = "credential_rejected",
     RenewalLimited = "renewal_limited",
     LoginEnded = "login_ended",
+    IssuerChanged = "issuer_changed",
     RateLimit = "rate_limit",
     Unaccepted = "unaccepted",
     AgentsBlocked = "agents_blocked",

@@ -123,6 +123,7 @@ impl Assessment {
                 format!("{has} a token endpoint that rate-limits renewals (HTTP 429), {BLIND}")
             }
             Cause::LoginEnded => "cannot be watched, because Parallax's login has ended".into(),
+            Cause::IssuerChanged => format!("{has} changed {its} authorization server, {BLIND}"),
             Cause::RateLimit => format!("{is} rate-limiting probes, {BLIND}"),
             Cause::Unaccepted => {
                 format!("{} access for {its} probes", number.pick("needs", "need"))

@@ -2,6 +2,7 @@
 
 mod endpoint;
 mod exchange;
+mod pin;
 mod terms;
 
 use std::time::Duration;
@@ -23,6 +24,7 @@ use crate::sdk::Prediction;
 use crate::token::{Grant, Refusal, Terms, Token};
 pub use endpoint::TokenEndpoint;
 pub(crate) use exchange::{request, request_with_body};
+pub use pin::{IssuerPin, is_same_issuer, shown_issuer};
 use terms::scope;
 pub(crate) use terms::{advertised_scope, nonce, requested_scopes, resource};
 
@@ -37,7 +39,7 @@ pub struct Credential {
     /// The client's ID and its secret or key.
     pub client: Client,
     /// The issuer that the credential belongs to. If it is set, no other issuer is contacted.
-    /// Otherwise the issuer comes from the target's metadata.
+    /// Otherwise it comes from the target's metadata, and the first token pins it: see [`IssuerPin`].
     pub issuer: Option<Url>,
     /// The token endpoint. If it is set, discovery is skipped.
     pub token_url: Option<Url>,
@@ -58,6 +60,7 @@ pub struct Authorizer {
     assertion: AssertionOptions,
     cache: Mutex<Cache>,
     discovery: Mutex<DiscoveryCache>,
+    pin: Mutex<Option<IssuerPin>>,
     /// It outlives a probe, so that a probe with a cached token reports the same clients.
     pub(crate) prediction: Mutex<Prediction>,
 }
@@ -123,6 +126,7 @@ impl Authorizer {
             assertion: AssertionOptions::default(),
             cache: Mutex::default(),
             discovery: Mutex::default(),
+            pin: Mutex::default(),
             prediction: Mutex::default(),
         }
     }
@@ -237,6 +241,7 @@ impl Authorizer {
         let token = match result {
             Ok((token, method)) => {
                 auth.client_authentication = Some(method);
+                self.record_token_issuer(&entry.discovered);
                 let now = Instant::now().into_std();
                 self.cache.lock().put(token.clone(), now);
                 if is_discovered {
@@ -266,12 +271,16 @@ impl Authorizer {
         let discovery = match (&self.credential.token_url, &self.issuer) {
             (Some(_), _) => None,
             (None, Some(issuer)) => Some(Discovery::of_issuer(&target, issuer)),
-            (None, None) => Some(Discovery::new(&target, challenge)),
+            (None, None) => {
+                let pinned = self.pin().map(|pin| pin.issuer);
+                Some(Discovery::new(&target, challenge).pinned_to(pinned))
+            }
         };
         let discovered = match discovery {
             Some(discovery) => discover(net, discovery).await,
             None => Discovered::default(),
         };
+        self.record_named_issuer(&discovered);
 
         // A configured issuer replaces the one in the resource's metadata, but not its scopes.
         let mut challenge = challenge.clone();
@@ -293,6 +302,8 @@ impl Authorizer {
         challenge: &Challenge,
         now: i64,
     ) -> Result<(Token, ClientAuthentication), Refusal> {
+        self.check_pin(found)?;
+
         let credential = &self.credential;
         let server = found.server.as_ref().map(|(_, server)| server);
         let endpoint = match (&credential.token_url, server) {

@@ -1,5 +1,7 @@
 //! A state machine that finds the authorization server for a challenge, one request at a time.
 
+mod issuers;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -11,9 +13,7 @@ use crate::discovery_cache::DEFAULT_LIFETIME;
 use crate::metadata::{Fit, IssuerFit, ResourceMetadata, ServerMetadata};
 use crate::net::{Answer, Fault};
 use crate::place::{self, Origin};
-
-/// The maximum number of a resource's authorization servers that are tried. More are unusual.
-const MAX_SERVERS: usize = 3;
+use issuers::issuer_url;
 
 /// The parameters of the Bearer challenge in a 401 or 403 response.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -53,6 +53,8 @@ pub struct Discovered {
     pub resource: Option<(Url, ResourceMetadata)>,
     /// The authorization server metadata and its URL.
     pub server: Option<(Url, ServerMetadata)>,
+    /// The issuer that the target names instead of the pinned one. `server` is then `None`.
+    pub other_issuer: Option<String>,
     /// Why the resource metadata is missing or flawed.
     pub resource_problem: Option<String>,
     /// Why the server metadata is missing or flawed.
@@ -106,6 +108,8 @@ enum Stage {
 #[derive(Debug)]
 pub struct Discovery {
     target: Url,
+    /// The only issuer that may be the result.
+    pinned: Option<String>,
     stage: Stage,
     pending: Option<(Option<Origin>, Url)>,
     /// The problem with the URL in the challenge. It is reported even if a well-known URL works.
@@ -133,6 +137,7 @@ impl Discovery {
         Self {
             stage: Stage::Resource(place::of_resource(target, advertised_url.as_ref()).into()),
             target: target.clone(),
+            pinned: None,
             pending: None,
             found: Discovered {
                 resource_problem: challenge_problem.clone(),
@@ -149,6 +154,7 @@ impl Discovery {
     pub fn of_issuer(target: &Url, issuer: &str) -> Self {
         let mut discovery = Self {
             target: target.clone(),
+            pinned: None,
             stage: Stage::Done,
             pending: None,
             challenge_problem: None,
@@ -217,6 +223,7 @@ impl Discovery {
     #[must_use]
     pub fn finish(mut self) -> Discovered {
         self.found.is_absent = !self.has_document && !self.found.is_down;
+        self.enforce_pin();
         self.found
     }
 
@@ -256,12 +263,7 @@ impl Discovery {
         };
         // A missing document at one well-known URL is not a problem if a later one has it.
         self.found.resource_problem = problem.clone().or_else(|| self.challenge_problem.take());
-        let issuers: VecDeque<String> = metadata
-            .authorization_servers
-            .iter()
-            .take(MAX_SERVERS)
-            .cloned()
-            .collect();
+        let issuers = self.candidates(&metadata.authorization_servers);
         if issuers.is_empty() {
             let problem = format!("{} lists no authorization_servers", place::shown(&url));
             self.found.resource_problem = Some(problem.clone());
@@ -339,12 +341,7 @@ impl Discovery {
     /// Starts discovery of the first valid issuer in `issuers`.
     fn try_issuers(&mut self, mut issuers: VecDeque<String>) {
         while let Some(issuer) = issuers.pop_front() {
-            let url = Url::parse(&issuer).ok();
-            let url = url.filter(|url| {
-                // RFC 8414 §2: an issuer uses https and has no query or fragment.
-                place::is_secure_transport(url) && url.query().is_none() && url.fragment().is_none()
-            });
-            let Some(url) = url else {
+            let Some(url) = issuer_url(&issuer) else {
                 let shown = model::text::line(&issuer, 120);
                 let problem = format!(
                     "the issuer \"{shown}\" must be an https URL without a query or fragment"

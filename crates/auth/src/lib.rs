@@ -20,7 +20,8 @@
 //!   `login_check` acts as a client.
 //!   Every body and list has a size limit, and every request has a timeout.
 //! - If an issuer is configured, a credential goes only to the token endpoint that this issuer
-//!   publishes, or to a configured one. There is no fallback.
+//!   publishes, or to a configured one. There is no fallback. Otherwise it goes only to the first
+//!   issuer that issued a token.
 //! - Secrets are sent only over https or to loopback. They never appear in errors, reports or
 //!   `Debug` output.
 //! - A bad response from a server is reported as a finding with a [`model::Reason`]. It is never
@@ -66,7 +67,9 @@ pub mod internal {
 }
 
 pub use assertion::{AssertionOptions, BadKeyCertificate, KeyCertificate};
-pub use authorizer::{Authorizer, Credential, Examined, Obtained, examine};
+pub use authorizer::{
+    Authorizer, Credential, Examined, IssuerPin, Obtained, examine, is_same_issuer, shown_issuer,
+};
 pub use cache::Cache;
 pub use client::{Client, NoMethod, Proof, choose};
 pub use discovery::{Ask, Challenge, Discovered, Discovery};

@@ -22,6 +22,7 @@ mod issuer_check;
 pub(crate) mod lapses;
 pub(crate) mod login_state;
 mod managed;
+mod pin;
 pub(crate) mod rejections;
 pub(crate) mod renewer;
 mod token_source;

@@ -87,7 +87,7 @@ impl Engine {
     }
 
     /// Applies a new reading of a monitor's latest transition, if it makes the problem critical or
-    /// shows that a login has ended or is renewed, or that the authorization server has recovered.
+    /// shows that a login has ended or is renewed, or that the authorization server has changed or recovered.
     /// Returns whether it was applied.
     pub fn review_access(&mut self, mut update: Update, now: Ms) -> bool {
         let seen = &update.observation;
@@ -99,8 +99,10 @@ impl Engine {
         let is_news = if is_recovering && update.is_return() {
             // The refusal is pending until the recovery has settled.
             false
-        } else if has_login_ended && !self.reports_ended_login(&seen.subject.name) {
-            // The end of a login does not show that locked-out users are back.
+        } else if has_login_ended && !self.reports_ended_login(&seen.subject.name)
+            || self.has_unreported_issuer(&update)
+        {
+            // Neither shows that locked-out users are back.
             member.is_none_or(|member| !is_paging(member) || awaits_issuer(member))
         } else if seen.condition().is_some_and(is_critical) {
             seen.verdict != Some(Verdict::Outage) && !member.is_some_and(is_paging)
@@ -121,6 +123,20 @@ impl Engine {
         }
         is_news
     }
+
+    /// Returns whether an update names a new issuer that the monitor's incident does not name.
+    fn has_unreported_issuer(&self, update: &Update) -> bool {
+        let subject = &update.observation.subject;
+        let named = update
+            .facts
+            .as_ref()
+            .and_then(|facts| facts.new_issuer.as_ref());
+        let reported = self
+            .member(subject)
+            .filter(|(_, member)| member.state != MemberState::Recovered && member.is_active())
+            .and_then(|(_, member)| member.problems.present.facts.as_ref()?.new_issuer.as_ref());
+        named.is_some() && named != reported
+    }
 }
 
 fn awaits_issuer(member: &Member) -> bool {
@@ -130,7 +146,7 @@ fn awaits_issuer(member: &Member) -> bool {
 const fn is_about_credential(member: &Member) -> bool {
     matches!(
         member.assessment().cause,
-        Cause::LoginEnded | Cause::CredentialRejected
+        Cause::LoginEnded | Cause::CredentialRejected | Cause::IssuerChanged
     )
 }
 

@@ -104,7 +104,9 @@ impl VerdictChange {
 
         Group::Key(match (it.cause, self.verdict) {
             (Cause::Lockout(_), _) => format!("lockout {hosting}"),
-            (Cause::LoginEnded, _) => format!("login {}", self.evidence.monitor),
+            (Cause::LoginEnded | Cause::IssuerChanged, _) => {
+                format!("login {}", self.evidence.monitor)
+            }
             (Cause::Addresses, _) => format!("address {scope}"),
             (_, Verdict::Partial) if is_in_transit => return by_scope,
             (Cause::Unconfirmed, _) | (_, Verdict::Outage | Verdict::Partial) => {
@@ -140,7 +142,7 @@ impl VerdictChange {
             self.reason.clone()
         };
         // The coordinator has seen these, and no agent.
-        if it.is_issuer_down() || it.cause == Cause::LoginEnded {
+        if it.is_issuer_down() || matches!(it.cause, Cause::LoginEnded | Cause::IssuerChanged) {
             return Details {
                 headline,
                 summary: facts.remark.clone(),

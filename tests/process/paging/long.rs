@@ -1,6 +1,7 @@
 //! Cases that wait for minutes. Those of one test run side by side on one mesh.
 
 mod issuer;
+mod issuer_pin;
 mod silences;
 
 use std::pin::Pin;

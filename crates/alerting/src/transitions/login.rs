@@ -1,4 +1,4 @@
-//! Warns about a login that cannot be renewed, while its last token still works.
+//! Warns about a token that cannot be renewed, while it still works.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,12 @@ impl Tracker {
         let open = self.engine.warning_cause(name);
         let is_about_login = matches!(
             open,
-            Some(Cause::LoginEnded | Cause::CredentialRejected | Cause::Refusal)
+            Some(
+                Cause::LoginEnded
+                    | Cause::IssuerChanged
+                    | Cause::CredentialRejected
+                    | Cause::Refusal
+            )
         );
         let problem = self.engine.failing_assessment(&seen.subject);
         let is_held =
@@ -55,7 +60,19 @@ impl Tracker {
         let may_warn = open.is_some() || self.engine.active_incident(&seen.subject).is_none();
         match credential {
             // A scan reads the transition again once the tokens are loaded.
-            Credential::UnloadedLogin if is_held => seen.signal = Signal::Unknown,
+            Credential::UnloadedLogin | Credential::UnloadedClient if is_held => {
+                seen.signal = Signal::Unknown
+            }
+            Credential::IssuerChanged(change) if may_warn => {
+                let headline = "still works, but has changed its authorization server";
+                warn(
+                    update,
+                    Cause::IssuerChanged,
+                    headline,
+                    change.explanation(),
+                    now,
+                );
+            }
             Credential::RenewableLogin { error: Some(error) } if is_about_login => {
                 let headline =
                     "works again, but its token endpoint fails to renew Parallax's token";
@@ -81,12 +98,31 @@ impl Tracker {
             | Credential::Renewable
             | Credential::RenewableLogin { .. }
             | Credential::UnloadedLogin
+            | Credential::UnloadedClient
+            | Credential::IssuerChanged(_)
             | Credential::AwaitingLogin
             | Credential::LoginEnded { .. }
             | Credential::RenewalLimited
             | Credential::NewTokenRejected
             | Credential::IssuerDown { .. } => {}
         }
+    }
+}
+
+/// Adds both issuers, and the command that accepts the new one, to a warning about their change.
+pub(super) fn describe_issuer_change(update: &mut Update, credential: &Credential) {
+    let seen = &mut update.observation;
+    if let Credential::IssuerChanged(change) = credential
+        && let Signal::Failing(Condition { details, .. }) = &mut seen.signal
+        && update.assessment.cause == Cause::IssuerChanged
+    {
+        let name = &seen.subject.name;
+        details.summary = change.summary(name);
+        seen.text = format!("{name} {}. {}", details.headline, details.summary);
+
+        let facts = update.facts.get_or_insert_default();
+        facts.remark = change.explanation();
+        facts.new_issuer = Some(change.named.clone());
     }
 }
 

@@ -13,6 +13,7 @@ use verdict::Transition;
 use verdict::internal::is_path_finding;
 
 use super::evidence::change;
+use super::login::describe_issuer_change;
 use crate::detectors::network::path_warning;
 use crate::facts::{Diagnosis, Facts, suspected_edit};
 use crate::tracker::Tracker;
@@ -94,6 +95,7 @@ impl Tracker {
         }
 
         self.warn_about_renewal(&mut verdict, &access.credential, facts.now());
+        describe_issuer_change(&mut verdict, &access.credential);
 
         Ok(Some(Reading {
             verdict,

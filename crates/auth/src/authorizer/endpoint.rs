@@ -23,8 +23,6 @@ pub struct TokenEndpoint {
     target_address: Option<IpAddr>,
     /// What the endpoint says to a `GET` request while it works.
     pub usual: Option<Fingerprint>,
-    /// The issuer whose metadata names the endpoint. It is not part of the stored form.
-    pub issuer: Option<String>,
 }
 
 /// The status of a response, and its length where a proxy's error page can have the same status.
@@ -37,7 +35,6 @@ impl TokenEndpoint {
         Self {
             url,
             target_address: None,
-            issuer: None,
             usual: None,
         }
     }
@@ -66,7 +63,6 @@ impl TokenEndpoint {
         Some(Self {
             url: server.token_endpoint.clone()?,
             target_address: entry.address,
-            issuer: Some(server.issuer.clone()),
             usual: None,
         })
     }
@@ -89,7 +85,6 @@ impl TokenEndpoint {
         let (url, target_address, usual): (String, _, _) = serde_json::from_value(json).ok()?;
         Some(Self {
             url: url.parse().ok()?,
-            issuer: None,
             target_address,
             usual,
         })

@@ -71,10 +71,9 @@ impl Authorizer {
         server: Option<&'a ServerMetadata>,
         endpoint: &'a Url,
     ) -> &'a str {
-        let is_server_configured = self.issuer.is_some() || self.credential.token_url.is_some();
         let configured = self.assertion.audience.as_deref();
         configured
-            .filter(|_| is_server_configured)
+            .filter(|_| self.is_server_configured())
             .or(server.map(|server| server.issuer.as_str()))
             .or(self.issuer.as_deref())
             // RFC 7523 §3: the token endpoint URL may identify the authorization server.

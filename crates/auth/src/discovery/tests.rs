@@ -310,3 +310,40 @@ fn an_issuer_mismatch_is_reported_instead_of_an_earlier_404() {
     assert!(problem.starts_with(OPENID), "{problem}");
     assert!(problem.ends_with("name your tenant's issuer"), "{problem}");
 }
+
+#[test]
+fn only_the_pinned_issuer_is_found() {
+    const PINNED: &str = "https://as.example.com";
+    const OTHER: &str = "https://other.example.com";
+    const SILENT: &str = "https://silent.example.com";
+    const ORIGIN: &str = "https://mcp.example.com";
+    let run = |listed: &[&str], is_pinned_up: bool| {
+        let mut web = Web::default();
+        if !listed.is_empty() {
+            web.put(PRM, prm(TARGET, listed));
+        }
+        for issuer in [PINNED, OTHER, ORIGIN] {
+            if issuer != PINNED || is_pinned_up {
+                let url = format!("{issuer}/.well-known/oauth-authorization-server");
+                web.put(&url, server(issuer));
+            }
+        }
+        let discovery = Discovery::new(&TARGET.parse().unwrap(), &Challenge::default());
+        let (found, _) = web.discover(discovery.pinned_to(Some(format!("{PINNED}/"))));
+        (
+            found.server.map(|(_, server)| server.issuer),
+            found.other_issuer,
+        )
+    };
+    let some = |issuer: &str| Some(issuer.to_owned());
+
+    assert_eq!(
+        run(&[OTHER, OTHER, OTHER, PINNED], true),
+        (some(PINNED), None)
+    );
+    assert_eq!(run(&[PINNED, OTHER], false), (None, None));
+    assert_eq!(run(&[OTHER], true), (None, some(OTHER)));
+    assert_eq!(run(&[SILENT, OTHER], true), (None, some(OTHER)));
+    assert_eq!(run(&[SILENT], true), (None, some(SILENT)));
+    assert_eq!(run(&[], true), (None, some(ORIGIN)));
+}

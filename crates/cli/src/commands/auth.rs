@@ -1,5 +1,6 @@
-//! `parallax auth login URL`: runs the interactive OAuth login.
+//! `parallax auth`: runs the interactive OAuth login, and accepts the new issuer of a monitor.
 
+mod accept_issuer;
 mod again;
 pub(super) mod browser;
 pub(super) mod flow;
@@ -35,7 +36,10 @@ pub(crate) struct AuthArgs {
 enum AuthCommand {
     /// Log in with a browser, and save the tokens to a file for `probe --token-set` or as a
     /// monitor's credential
-    Login(LoginArgs),
+    Login(Box<LoginArgs>),
+    /// Allow a monitor to send its stored client secret or assertions to the issuer that its server
+    /// now names
+    AcceptIssuer(Box<accept_issuer::AcceptIssuerArgs>),
 }
 
 /// Arguments of `parallax auth login`.
@@ -90,7 +94,7 @@ struct LoginArgs {
     client_key: Option<PathBuf>,
 }
 
-/// Error from `parallax auth login`.
+/// Error from `parallax auth`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     /// The target URL is invalid.
@@ -173,6 +177,7 @@ impl Error {
 pub(crate) async fn run(args: AuthArgs) -> Result<(), Error> {
     match args.command {
         AuthCommand::Login(args) => log_in(&args).await,
+        AuthCommand::AcceptIssuer(args) => accept_issuer::run(&args).await,
     }
 }
 

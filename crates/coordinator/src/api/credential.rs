@@ -21,6 +21,7 @@ pub(super) async fn put(
         client_secret: request.client_secret,
         private_key: request.private_key,
         tokens: request.tokens,
+        issuer: request.issuer,
     };
     let credentials = &state.monitors.credentials;
     credentials.replace(parse_id(&id)?, update).await?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use assessment::internal::Credential;
+use assessment::internal::{Credential, IssuerChange};
 use auth::renewal::Ms;
 use model::credential::CredentialState;
 use model::monitor::Grant;
@@ -47,6 +47,8 @@ pub(super) struct AccessLog {
     /// When the authorization server last passed a check or rate-limited a request. Both show that
     /// it is up.
     issuer_responses: BTreeMap<MonitorId, Ms>,
+    /// The monitors whose target names another issuer than the pinned one.
+    issuer_changes: BTreeMap<MonitorId, IssuerChange>,
 }
 
 /// The latest rejections of a monitor's tokens.
@@ -79,6 +81,19 @@ impl AccessLog {
         self.issuer_responses.remove(id);
         self.issuer_failures.remove(id);
         self.check_errors.remove(id);
+    }
+
+    /// Records whether a monitor's target names another issuer. The rejections and the failed requests
+    /// from that time show nothing about its users.
+    fn record_issuer(&mut self, id: &MonitorId, change: Option<IssuerChange>) {
+        let previous = match change {
+            Some(change) => self.issuer_changes.insert(id.clone(), change),
+            None => self.issuer_changes.remove(id),
+        };
+        if previous.is_some() {
+            self.rejections.remove(id);
+            self.issuer_failures.remove(id);
+        }
     }
 
     /// Deletes the rejections of earlier tokens, because the current one has worked.
@@ -213,6 +228,16 @@ impl Credentials {
         self.lock().known.get(id)?.status.as_ref()?.issuer.clone()
     }
 
+    /// Records whether a monitor's target names another issuer than the pinned one.
+    pub(super) fn record_issuer(&self, id: &MonitorId, change: Option<IssuerChange>) {
+        self.lock().log.record_issuer(id, change);
+    }
+
+    /// Returns both issuers, if a monitor's target does not name the pinned one.
+    pub(crate) fn issuer_change(&self, id: &MonitorId) -> Option<IssuerChange> {
+        self.lock().log.issuer_changes.get(id).cloned()
+    }
+
     /// Returns the latest edit of a monitor's URL or credential since the coordinator started.
     pub(crate) fn access_edit(&self, id: &MonitorId) -> Option<AccessEdit> {
         self.lock().log.settings.get(id)?.1
@@ -227,8 +252,8 @@ impl Credentials {
         }
     }
 
-    /// Returns the monitors whose authorization server is down, or that had a second token rejected
-    /// within the last minute.
+    /// Returns the monitors whose authorization server is down or has changed, or that had a second
+    /// token rejected within the last minute.
     pub(crate) fn troubled(&self, now: Ms) -> Vec<String> {
         let state = self.lock();
         let log = &state.log;
@@ -238,7 +263,9 @@ impl Credentials {
         let rejected =
             rejected.filter(|(_, it)| it.previous.is_some() && it.latest + REFUSAL_MARGIN >= now);
         let ids = down.chain(rejected.map(|(id, _)| id));
-        ids.map(ToString::to_string).collect()
+        ids.chain(log.issuer_changes.keys())
+            .map(ToString::to_string)
+            .collect()
     }
 
     /// Returns the state of a monitor's credential during the verdict that began at `since`.
@@ -254,6 +281,9 @@ impl Credentials {
         let (id, spec) = (&monitor.id, &monitor.spec);
         if !sends_credential(spec) {
             return Credential::Absent;
+        }
+        if let Some(change) = self.issuer_change(id) {
+            return Credential::IssuerChanged(change);
         }
         if let Some(detail) = self.ended_login(id) {
             return Credential::LoginEnded {
@@ -303,6 +333,8 @@ impl Credentials {
             }
             return if is_login && status.is_none() {
                 Credential::UnloadedLogin
+            } else if status.is_none() {
+                Credential::UnloadedClient
             } else if is_login {
                 Credential::RenewableLogin {
                     error: trouble.map(|trouble| trouble.detail.clone()),

@@ -9,6 +9,7 @@ use model::{MonitorSpec, Reason};
 use serde_json::{Value, json};
 
 use super::lapses::Lapses;
+use super::pin::StoredPin;
 use crate::base::token_hash;
 
 /// Maximum number of used refresh tokens remembered per monitor, from its most recent logins.
@@ -23,13 +24,15 @@ pub(crate) struct CredentialUpdate {
     pub(crate) private_key: Option<SpecSecret>,
     /// The contents of the token file written by `parallax auth login`, for the `token_set` grant.
     pub(crate) tokens: Option<SpecSecret>,
+    /// The issuer to accept for the current credential. It is stored as [`Entry::pin`].
+    pub(crate) issuer: Option<String>,
 }
 
 impl CredentialUpdate {
     /// Returns the number of fields that are set.
     pub(crate) fn count(&self) -> usize {
         let each = [&self.client_secret, &self.private_key, &self.tokens];
-        each.iter().filter(|one| one.is_some()).count()
+        each.iter().filter(|one| one.is_some()).count() + usize::from(self.issuer.is_some())
     }
 
     /// Returns `authorization` with its credential replaced by this one.
@@ -64,6 +67,8 @@ pub(super) struct Entry {
     pub(super) login_end: Option<LoginEnd>,
     /// The failure of the provider behind an OAuth proxy that is being retried.
     pub(super) upstream_failure: Option<Trouble>,
+    /// The issuer of a client, once it has issued a token or a user has accepted it.
+    pub(super) pin: Option<StoredPin>,
 }
 
 impl Entry {
@@ -106,6 +111,7 @@ impl Entry {
             "tokens": expose(&self.update.tokens),
             "spent": self.spent,
             "lapses": self.lapses,
+            "pin": self.pin,
             "login_end": self.login_end.map(LoginEnd::to_json),
             "upstream_failure": self.upstream_failure.as_ref().map(|failure| json!({
                 "detail": failure.detail,
@@ -171,10 +177,12 @@ impl Entry {
                 client_secret: secret("client_secret"),
                 private_key: secret("private_key"),
                 tokens: secret("tokens"),
+                issuer: None,
             },
             record: json["has_record"].as_bool()?.then_some(record),
             spent: spent.filter_map(text).collect(),
             lapses: serde_json::from_value(json["lapses"].clone()).unwrap_or_default(),
+            pin: serde_json::from_value(json["pin"].clone()).unwrap_or_default(),
             login_end: LoginEnd::from_json(&json["login_end"]),
             upstream_failure: read_upstream_failure(&json["upstream_failure"]),
         })
@@ -247,6 +255,10 @@ mod tests {
                 }),
             }),
             spent: vec!["5e".to_owned()],
+            pin: Some(StoredPin::new(
+                "https://as".to_owned(),
+                &spec("https://a/mcp", "s"),
+            )),
             upstream_failure: Some(Trouble {
                 reason: Reason::AuthCredentialRefused,
                 detail: "Upstream refresh failed".to_owned(),

@@ -60,11 +60,13 @@ pub(super) async fn again(
         return Checked::Inconclusive;
     }
     // The target may have moved to another authorization server.
-    if let TokenSource::Client(authorizer) = &source
-        && let Some(current) = TokenEndpoint::discover(authorizer, &mut net, &challenge).await
-        && current.url() != endpoint.url()
-    {
-        return Checked::Unusable;
+    if let TokenSource::Client(authorizer) = &source {
+        let current = TokenEndpoint::discover(authorizer, &mut net, &challenge).await;
+        if current.is_some_and(|current| current.url() != endpoint.url())
+            || authorizer.pin().is_some_and(|pin| pin.other.is_some())
+        {
+            return Checked::Unusable;
+        }
     }
     Checked::Down(own_limit.unwrap_or(Reason::AuthServerDown), problem)
 }

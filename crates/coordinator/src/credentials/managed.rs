@@ -1,14 +1,16 @@
 //! The renewer's state for one credential.
 
-use auth::Token;
+use assessment::internal::IssuerChange;
 use auth::internal::{LoginEnd, TokenEndpoint};
 use auth::renewal::{Ms, Renewal};
+use auth::{Authorizer, IssuerPin, Token, is_same_issuer, shown_issuer};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::{Monitor, Reason};
 use rpc::internal::issuer_host;
 
 use super::entry::Entry;
 use super::lapses::Lapses;
+use super::pin::StoredPin;
 use super::token_source::{self, SourceError, TokenSource};
 use super::view::RenewalStatus;
 
@@ -27,8 +29,8 @@ pub(super) struct ManagedCredential {
     pub(super) version: u64,
     /// The token endpoint, once it has responded to a check.
     pub(super) endpoint: Option<TokenEndpoint>,
-    /// The issuer that discovery last found. Discovery fails while that server is down.
-    pub(super) discovered_issuer: Option<String>,
+    /// The issuer that the target names instead of the pinned one.
+    pub(super) other_issuer: Option<String>,
     /// The earliest time for a check while there is no `endpoint`.
     pub(super) first_check_at: Ms,
     /// Whether a proxy or firewall may have refused the latest token request.
@@ -88,11 +90,46 @@ impl ManagedCredential {
             renewal,
             version,
             endpoint: None,
-            discovered_issuer: None,
+            other_issuer: None,
             first_check_at: 0,
             may_be_blocked: false,
             has_failed_check: false,
         }
+    }
+
+    /// Returns the authorizer of a client.
+    pub(super) fn authorizer(&self) -> Option<&Authorizer> {
+        match self.source.as_ref()? {
+            TokenSource::Client(authorizer) => Some(authorizer),
+            TokenSource::User(_) => None,
+        }
+    }
+
+    /// Restricts the authorizer to the entry's pin. `other` is the issuer that the target last named instead.
+    pub(super) fn restore_pin(&mut self, other: Option<String>) {
+        if let Some((authorizer, pin)) = self.authorizer().zip(self.entry.pin.as_ref()) {
+            authorizer.set_pin(IssuerPin {
+                issuer: pin.issuer.clone(),
+                other: other.filter(|other| !is_same_issuer(other, &pin.issuer)),
+            });
+            self.update_pin();
+        }
+    }
+
+    /// Copies the pin from the authorizer after a discovery. The next write of the tokens stores it.
+    pub(super) fn update_pin(&mut self) {
+        if let Some(pin) = self.authorizer().and_then(Authorizer::pin) {
+            self.entry.pin = Some(StoredPin::new(pin.issuer, &self.monitor.spec));
+            self.other_issuer = pin.other;
+        }
+    }
+
+    /// Returns both issuers, if the target does not name the pinned one.
+    pub(super) fn issuer_change(&self) -> Option<IssuerChange> {
+        Some(IssuerChange {
+            named: shown_issuer(self.other_issuer.as_ref()?),
+            pinned: shown_issuer(&self.entry.pin.as_ref()?.issuer),
+        })
     }
 
     /// Applies a new token, and the end of the login that its response stated.
@@ -133,6 +170,7 @@ impl ManagedCredential {
                 .is_none_or(|it| it.reason == Reason::AuthServerDown && self.may_be_blocked);
         let has_worked = renewal.access().is_some() || self.endpoint.is_some();
         is_quiet
+            && self.other_issuer.is_none()
             && has_worked
             && renewal.record().refused.is_none()
             && self.poll_timeout().is_some()
@@ -156,12 +194,13 @@ impl ManagedCredential {
             return Some(&set.issuer);
         }
         let configured = self.monitor.spec.authorization.as_ref()?;
+        let pinned = self.entry.pin.as_ref().map(|pin| pin.issuer.as_str());
         let urls = [
-            &configured.issuer,
-            &self.discovered_issuer,
-            &configured.token_url,
+            configured.issuer.as_deref(),
+            configured.token_url.as_deref(),
+            pinned,
         ];
-        let known = urls.into_iter().find_map(Option::as_deref);
+        let known = urls.into_iter().flatten().next();
         known.or_else(|| Some(self.endpoint.as_ref()?.url().as_str()))
     }
 

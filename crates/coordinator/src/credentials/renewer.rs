@@ -2,6 +2,8 @@
 
 mod drain;
 mod issuer_checks;
+mod loading;
+mod pins;
 mod refresh_tokens;
 mod replacement;
 mod storage;
@@ -14,14 +16,13 @@ use auth::Secret;
 use auth::renewal::{Command, Ms, Renewal};
 use dial::{Dialer, SetupError};
 use model::internal::UrlSecrets;
-use model::{Monitor, MonitorId, Reason};
-use store::{DynStore, Kind, Store as _, StoreError};
+use model::{MonitorId, Reason};
+use store::DynStore;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::entry::Entry;
 use super::exchange::{FailedRequest, FinishedRequest, catch_panic, internal_error};
 use super::managed::ManagedCredential;
 use super::{Credentials, Replace, TokenRequestResult, token_source};
@@ -139,11 +140,11 @@ impl Renewer {
         }
         for (id, began) in rejected {
             // The target may now require a different issuer or scope, so repeat the discovery.
-            let source = self
+            if let Some(authorizer) = self
                 .managed
                 .get(&id)
-                .and_then(|managed| managed.source.as_ref());
-            if let Some(token_source::TokenSource::Client(authorizer)) = source {
+                .and_then(ManagedCredential::authorizer)
+            {
                 authorizer.reject();
             }
             if self.credentials.lock().accepted.remove(&id) {
@@ -151,67 +152,6 @@ impl Renewer {
             }
             self.update_renewal(&id, |renewal, at| renewal.handle_rejected(began, at));
         }
-    }
-
-    /// Loads a monitor's current spec and its stored credential.
-    async fn load(&mut self, id: &MonitorId) -> Result<(), StoreError> {
-        let store = &self.store;
-        let monitor = store.monitor(id).await?;
-        if monitor
-            .as_ref()
-            .is_none_or(|known| !known.spec.has_credential())
-        {
-            super::delete_entry(store, Kind::Wall, id).await?;
-        }
-        let Some(monitor) = monitor.filter(|known| known.spec.authorization.is_some()) else {
-            super::delete_entry(store, Kind::Credential, id).await?;
-            self.forget_endpoint(id).await?;
-            self.unmanage(id);
-            self.credentials.publish(id, None);
-            return Ok(());
-        };
-        let fresh = Entry::for_spec(&monitor.spec);
-        let bytes = store.entry(Kind::Credential, id.as_str()).await?;
-        // The stored tokens are gone if the monitor was deleted and created again in the meantime.
-        if let Some(managed) = self.managed.get_mut(id)
-            && managed.entry.spec_hash == fresh.spec_hash
-            && (bytes.is_some() || managed.bytes.is_none())
-        {
-            managed.monitor = monitor;
-            self.schedule(id);
-            self.publish(id);
-            return Ok(());
-        }
-        let entry = match bytes.as_deref().and_then(Entry::read) {
-            Some(known) if known.spec_hash == fresh.spec_hash => known,
-            known => Entry {
-                lapses: self
-                    .credentials
-                    .lapses(id, now())
-                    .or_else(|| Some(known.as_ref()?.lapses.clone()))
-                    .unwrap_or_default(),
-                spent: self.spent(id, known),
-                ..fresh
-            },
-        };
-        let endpoint = self.stored_endpoint(id, &entry).await?;
-        let issuer = self.stored_issuer(id).await?;
-        self.manage(monitor, entry, bytes);
-        self.managed
-            .entry(id.clone())
-            .and_modify(|it| (it.endpoint, it.discovered_issuer) = (endpoint, issuer));
-        self.publish(id);
-        Ok(())
-    }
-
-    fn manage(&mut self, monitor: Monitor, entry: Entry, bytes: Option<Vec<u8>>) {
-        let id = monitor.id.clone();
-        self.unmanage(&id);
-        self.last_version += 1;
-        let managed = ManagedCredential::new(monitor, entry, bytes, self.last_version, now());
-        self.managed.insert(id.clone(), managed);
-        self.schedule(&id);
-        self.publish(&id);
     }
 
     /// Advances the renewals that are due, up to the limit on concurrent token requests.
@@ -294,6 +234,9 @@ impl Renewer {
         else {
             return; // the credential was replaced or removed
         };
+        let earlier_change = managed.issuer_change();
+        managed.update_pin();
+        let change = managed.issuer_change();
         let failure = answer.as_ref().err().map(|it| it.cause);
         managed.may_be_blocked = failure == Some(Reason::Forbidden);
         let was_down = self.credentials.record_request(&id, failure, at);
@@ -305,6 +248,15 @@ impl Renewer {
                 if was_down {
                     managed.endpoint = None;
                 }
+            }
+            // No token was requested.
+            Err(FailedRequest { mut refusal, .. }) if let Some(change) = &change => {
+                refusal.reason = Reason::AuthMalformed;
+                refusal.detail = change.summary(id.as_str());
+                if earlier_change.as_ref() != Some(change) {
+                    tracing::warn!(monitor = %id, detail = %refusal.detail, "the monitor's server has changed its issuer");
+                }
+                managed.renewal.handle_refusal(refusal, at);
             }
             Err(FailedRequest {
                 refusal,
@@ -340,7 +292,7 @@ impl Renewer {
         if is_disproved && let Err(error) = self.forget_endpoint(&id).await {
             tracing::warn!(%error, monitor = %id, "failed to delete the stored token endpoint");
         }
-        self.update_issuer(&id).await;
+        self.store_issuers(&id).await;
     }
 
     fn update_renewal(&mut self, id: &MonitorId, change: impl FnOnce(&mut Renewal, Ms)) {
@@ -375,6 +327,7 @@ impl Renewer {
         let Some(managed) = self.managed.get(id) else {
             return;
         };
+        self.credentials.record_issuer(id, managed.issuer_change());
         self.credentials.publish(id, managed.status());
     }
 

@@ -71,6 +71,7 @@ impl<'a> Problem<'a> {
                     | Cause::AgentsBlocked
                     | Cause::RenewalLimited
                     | Cause::LoginEnded
+                    | Cause::IssuerChanged
             );
         // An earlier failure of another kind would mislead.
         let mut failures = context.failures.iter();

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Mesh, Triggered};
 
 /// Serves the routes for a new origin until `stop` is cancelled. Returns the origin.
-async fn serve(stop: CancellationToken, routes: impl FnOnce(&str) -> Router) -> String {
+pub(super) async fn serve(stop: CancellationToken, routes: impl FnOnce(&str) -> Router) -> String {
     let socket = tokio::net::TcpListener::bind(testbed::free_address())
         .await
         .unwrap();

@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::member_facts::MonitorEdit;
-use assessment::internal::Credential;
+use assessment::internal::{Credential, IssuerChange};
 use incident::MINUTE;
 
 use super::*;
@@ -50,6 +50,26 @@ fn an_ended_login_has_one_warning_whenever_its_renewal_fails() {
             assert!(text.contains("invalid_grant"), "{text}");
             assert!(text.contains("parallax auth login --monitor m0"), "{text}");
         }
+    }
+}
+
+#[test]
+fn a_changed_issuer_has_one_warning_with_its_command() {
+    for agents in FLEETS {
+        let mut world = failing(agents, Reason::AuthTokenRejected);
+        world.run_until(0).fleet.credential = Credential::IssuerChanged(IssuerChange {
+            pinned: "https://old.example".into(),
+            named: "https://new.example".into(),
+        });
+        world.run_until(300).restart_tracker().run_until(600);
+        world.fleet.credential = Credential::Renewable;
+
+        assert_story(&mut world, "changed its authorization server", 600, 2);
+        let (headline, text) = &world.messages[0];
+        assert!(headline.starts_with("WARNING"), "{headline}");
+        assert!(text.contains("instead of https[:]//old.example"), "{text}");
+        let command = "parallax auth accept-issuer new.example --monitor m0";
+        assert!(text.contains(command), "{text}");
     }
 }
 

@@ -68,7 +68,7 @@ pub(super) fn definitions() -> [Operation; 6] {
         )
         .named(
             "putCredential",
-            "Replace a monitor's OAuth credential without changing anything else.",
+            "Replace a monitor's OAuth credential, or accept its new issuer, without changing anything else.",
         )
         .request_body::<CredentialRequest>()
         .response_with(NO_CONTENT, Body::Empty),

@@ -166,8 +166,11 @@ fn probe_notes(view: &MonitorDetail) -> String {
     })
 }
 
-/// Returns a sentence to append about an ended login, about a login check, or about how to get one.
+/// Returns a sentence to append about a changed issuer, an ended login or a login check, or about how to get one.
 fn login_note(state: &AppState, monitor: &Monitor, view: &MonitorDetail) -> String {
+    if let Some(change) = state.monitors.credentials.issuer_change(&monitor.id) {
+        return format!(". {}", change.summary(monitor.id.as_str()));
+    }
     if let Some(cause) = state.monitors.credentials.ended_login(&monitor.id) {
         return format!(
             ". The monitor's login has ended. {cause}. Log in again on the monitor's page, or run `parallax auth login --monitor {}`",

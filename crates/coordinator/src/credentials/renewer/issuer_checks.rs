@@ -25,8 +25,6 @@ const MAX_CHECKS: usize = 256;
 
 /// The endpoints that have passed a check, by monitor name.
 const ENDPOINTS: Table<Value> = Table::named("token-endpoints", OnCorrupt::Ignore);
-/// The discovered issuers, by monitor name.
-const ISSUERS: Table<String> = Table::named("token-issuers", OnCorrupt::Ignore);
 
 /// The monitors that share a check, each with the version of its credential.
 type Group = Vec<(MonitorId, u64)>;
@@ -37,6 +35,8 @@ pub(super) type FinishedCheck = (Group, Checked);
 impl Renewer {
     /// Starts the checks that are due. Call this every [`CHECK_INTERVAL`].
     pub(super) fn start_checks(&mut self) {
+        self.recheck_issuers();
+
         let at = now();
         let (mut groups, mut new) = (BTreeMap::<_, Group>::new(), Vec::new());
         for (id, managed) in self
@@ -106,43 +106,7 @@ impl Renewer {
         if ENDPOINTS.get(&self.store, id.as_str()).await?.is_some() {
             self.store_endpoint(id, None).await?;
         }
-        if self.stored_issuer(id).await?.is_some() {
-            self.store_issuer(id, None).await?;
-        }
         Ok(())
-    }
-
-    pub(super) async fn stored_issuer(&self, id: &MonitorId) -> Result<Option<String>, StoreError> {
-        ISSUERS.get(&self.store, id.as_str()).await
-    }
-
-    async fn store_issuer(&self, id: &MonitorId, row: Option<&String>) -> Result<(), StoreError> {
-        let transaction = ISSUERS.write(Transaction::new(), id.as_str(), row)?;
-        self.store.commit(transaction).await.map(drop)
-    }
-
-    /// Publishes and stores the issuer that a client's latest discovery found.
-    pub(super) async fn update_issuer(&mut self, id: &MonitorId) {
-        let Some(managed) = self.managed.get_mut(id) else {
-            return;
-        };
-        let Some(token_source::TokenSource::Client(authorizer)) = &managed.source else {
-            return;
-        };
-        let endpoint = TokenEndpoint::known(authorizer).or_else(|| managed.endpoint.clone());
-        let Some(issuer) = endpoint.and_then(|it| it.issuer) else {
-            return;
-        };
-        managed.discovered_issuer = Some(issuer.clone());
-        self.publish(id);
-        if self
-            .stored_issuer(id)
-            .await
-            .is_ok_and(|it| it.as_ref() != Some(&issuer))
-            && let Err(error) = self.store_issuer(id, Some(&issuer)).await
-        {
-            tracing::warn!(%error, monitor = %id, "failed to store the issuer");
-        }
     }
 
     async fn store_endpoint(&self, id: &MonitorId, row: Option<&Value>) -> Result<(), StoreError> {
@@ -188,9 +152,6 @@ impl Renewer {
                     {
                         tracing::warn!(%error, monitor = %id, "failed to store the token endpoint");
                     }
-                    if before.is_none() {
-                        self.update_issuer(&id).await;
-                    }
                 }
                 Checked::Down(..) if managed.endpoint.is_none() => {}
                 Checked::Down(cause, problem) => {
@@ -200,6 +161,13 @@ impl Renewer {
                 Checked::Unusable => {
                     if managed.endpoint.take().is_none() {
                         managed.first_check_at = at + FIRST_CHECK_RETRY_DELAY;
+                    }
+                    // A renewal reports the change of the issuer. It must not use a cached discovery.
+                    if let Some(authorizer) = managed.authorizer()
+                        && authorizer.pin().is_some_and(|pin| pin.other.is_some())
+                    {
+                        authorizer.reject();
+                        self.update_renewal(&id, Renewal::handle_replaced);
                     }
                 }
                 Checked::Inconclusive => {}

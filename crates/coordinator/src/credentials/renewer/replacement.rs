@@ -3,7 +3,7 @@
 use auth::renewal::Renewal;
 use model::monitor::{Authorization, FieldError, Grant};
 use model::{Monitor, MonitorId};
-use store::{Kind, Store as _, StoreError};
+use store::{Kind, Store as _};
 
 use super::{Renewer, now};
 use crate::credentials::entry::{CredentialUpdate, Entry};
@@ -25,15 +25,22 @@ impl Renewer {
             return Err(fields("", hint));
         };
         if update.count() != 1 {
-            let hint = "set exactly one of `client_secret`, `private_key` and `tokens`";
+            let hint = "set exactly one of `client_secret`, `private_key`, `tokens` and `issuer`";
             return Err(fields("", hint));
+        }
+        if let Some(issuer) = &update.issuer {
+            return self.accept_issuer(id.clone(), issuer).await;
         }
         let problems = problems(&update.apply_to(authorization), &monitor);
         if !problems.is_empty() {
             return Err(CredentialError::Fields(problems));
         }
+        let bytes = self.store.entry(Kind::Credential, id.as_str()).await?;
+        let stored = bytes.as_deref().and_then(Entry::read);
+        let other_issuer = self.stored_other_issuer(id).await?;
         let mut entry = Entry {
             update,
+            pin: self.pin_for(&monitor, stored.as_ref()).await?,
             spent: self.spent(id, None),
             lapses: self.credentials.lapses(id, now()).unwrap_or_default(),
             ..Entry::for_spec(&monitor.spec)
@@ -49,21 +56,13 @@ impl Renewer {
             record.access = record.access.or_else(|| known?.renewal.access().cloned());
             entry.record = Some(record);
         }
-        let new = entry.write();
-        let bytes = self.store.entry(Kind::Credential, id.as_str()).await?;
-        let (kind, store) = (Kind::Credential, &self.store);
-        let stored = store.replace(kind, id.as_str(), bytes.as_deref(), Some(new.clone()));
-        if !stored.await? {
-            let detail =
-                "another request replaced the credential concurrently; try again".to_owned();
-            return Err(StoreError::Io(detail).into());
-        }
+        let new = self.store_entry(id, bytes.as_deref(), &entry).await?;
         tracing::info!(monitor = %id, "credential replaced");
         let is_user = authorization.grant == Grant::TokenSet;
         if is_user {
             self.credentials.record_login(&monitor, now());
         }
-        self.manage(monitor, entry, Some(new));
+        self.manage(monitor, entry, Some(new), other_issuer);
         if !is_user {
             self.update_renewal(id, Renewal::handle_replaced);
         }

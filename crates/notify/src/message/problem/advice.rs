@@ -2,7 +2,8 @@
 
 use api_types::incidents::{Incident, IncidentKind};
 use assessment::internal::{
-    Area, Cause, EVERYWHERE, Lockout, Part, Symptom, address_symptom, names, regional_sides, sides,
+    Area, Cause, EVERYWHERE, IssuerChange, Lockout, Part, Symptom, address_symptom, names,
+    regional_sides, sides,
 };
 use model::Reason;
 use model::internal::{Advice, login, next_step};
@@ -133,6 +134,9 @@ impl Problem<'_> {
                 self.path_step(),
                 Routine(format!("To compare the regions: parallax status {monitor}")),
             ];
+        }
+        if let Some(named) = &self.facts.new_issuer {
+            return vec![Specific(IssuerChange::advice(monitor, named))];
         }
         if let Some(monitor) = self.ended_login {
             return vec![Specific(format!(
