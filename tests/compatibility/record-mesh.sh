@@ -115,6 +115,9 @@ monitors:
     ignore_warnings: [ipv6, error_results]
     ignore_tools: ["beta_*"]
     fail_on_error_result: true
+    ignore_instructions: true
+    trace_context: true
+    trace_header: true
     calls: [{name: echo, expect: {assert: [{json_path: $.status, not_contains: down}]}}]
   broken:
     url: http://$host:19403/mcp

@@ -1,5 +1,5 @@
 //! Compares the API's responses to each kind of key, and to malformed query strings, with those of
-//! release 0.9.0.
+//! release 0.10.0.
 //!
 //! Each row of the tables in `access/` is a request and the release's responses. The requests run in
 //! order, and some change the coordinator's state. To record the tables, set

@@ -1,8 +1,8 @@
-//! Compares this build with each release.
+//! Compares this build with the interfaces of the last release, and opens the data of every release.
 //!
-//! `tests/compatibility/VERSION` holds the interfaces and the data of a release, recorded by
-//! `tests/compatibility/record.sh`. Never regenerate it with a newer build. Additions pass these
-//! tests; a removal or a change in meaning fails them. `crates/rpc` checks the gRPC protocol.
+//! `tests/compatibility/VERSION` holds them, as recorded by `tests/compatibility/record.sh`. Never
+//! regenerate it with a newer build. Additions pass these tests; a removal or a change in meaning
+//! fails them. `crates/rpc` checks the gRPC protocol.
 
 mod alerts;
 mod api;
@@ -19,9 +19,10 @@ mod scripts;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const RELEASES: [&str; 9] = [
-    "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
+const RELEASES: [&str; 10] = [
+    "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0",
 ];
+const LATEST: &str = RELEASES[RELEASES.len() - 1];
 
 /// Statements about an interface, such as "parallax probe --timeout has default 30s".
 type Facts = BTreeSet<String>;

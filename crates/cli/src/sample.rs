@@ -97,9 +97,9 @@ pub(crate) fn healthy() -> Report {
     }
 }
 
-/// Returns the response that a coordinator of version 0.1.0 gave for `/api/v1/{path}`.
+/// Returns the response that a coordinator of version 0.10.0 gave for `/api/v1/{path}`.
 pub(crate) fn response(path: &str) -> serde_json::Value {
-    let all = include_str!("../../../tests/compatibility/0.1.0/responses.json");
+    let all = include_str!("../../../tests/compatibility/0.10.0/responses.json");
     let mut all: serde_json::Value = serde_json::from_str(all).unwrap();
     all[path].take()
 }

@@ -12,8 +12,8 @@ use store_postgres::testing::Server as Database;
 use testbed::receivers::{Receiver, Request, Service};
 
 use super::data::{assert_stored_data, contains, resume_agent};
-use super::read_fixture;
 use super::recording::Recording;
+use super::{LATEST, read_fixture};
 
 /// The monitors whose incidents are unresolved.
 const OPEN: [&str; 2] = ["broken", "acknowledged"];
@@ -318,10 +318,10 @@ upgrades!(from_0_6, "0.6.0");
 upgrades!(from_0_7, "0.7.0");
 upgrades!(from_0_8, "0.8.0");
 upgrades!(from_0_9, "0.9.0");
+upgrades!(from_0_10, "0.10.0");
 
-/// The release that `make test` upgrades from. It does not wait for a recovery, which takes a minute.
-const LATEST: &str = "0.9.0";
-const LATEST_DATABASE: &str = "0.9.0/postgres";
+// `make test` upgrades only from the last release. It does not wait for a recovery, which takes a minute.
+const LATEST_DATABASE: &str = "0.10.0/postgres";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_latest_store_and_agent_state_open_whole() {

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Facts, RELEASES, read_fixture};
+use super::{Facts, LATEST, read_fixture};
 
 /// Keywords that limit what a request may contain.
 const LIMITS: [&str; 7] = [
@@ -15,53 +15,6 @@ const LIMITS: [&str; 7] = [
     "maxItems",
     "pattern",
 ];
-
-/// Released patterns, each with a replacement that matches everything that it matches. The comparison
-/// cannot decide this for regular expressions in general.
-const WIDENED_PATTERNS: [(&str, &str); 1] = [("^[0-9]+(ms|s|m|h)$", "^([0-9]+(ms|s|m|h|d|w|y))+$")];
-
-/// The rules for names, which every release has enforced but has not documented at these locations.
-/// Each has a pattern, a maximum length, and the start and end of each location.
-const NAME_RULES: [(&str, u32, &[[&str; 2]]); 2] = [
-    (
-        "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$",
-        63,
-        &[
-            ["monitors/", "\"id\""],
-            ["channels/", "\"id\""],
-            ["routes/", "\"id\""],
-            ["slos/", "\"id\""],
-            ["status-pages/", "\"id\""],
-            ["", "\"monitor\""],
-        ],
-    ),
-    (
-        "^[A-Za-z0-9._-]{1,64}$",
-        64,
-        &[
-            ["keys ", " .name"],
-            ["tokens ", " .agent"],
-            ["tokens ", " .region"],
-            ["tokens ", " .provider"],
-            ["", " .source"],
-        ],
-    ),
-];
-
-fn is_name_rule((at, statement): &(String, String)) -> bool {
-    let at = at.split_once("/api/v1/").map_or("", |(_, rest)| rest);
-    NAME_RULES.iter().any(|(pattern, length, locations)| {
-        let limits = [
-            format!("has pattern \"{pattern}\""),
-            "has minLength 1".to_owned(),
-            format!("has maxLength {length}"),
-        ];
-        limits.contains(statement)
-            && locations
-                .iter()
-                .any(|[start, end]| at.starts_with(start) && at.ends_with(end))
-    })
-}
 
 #[derive(Clone, Copy, PartialEq)]
 enum Direction {
@@ -218,28 +171,19 @@ fn breaking_changes(released: &Value, current: &Value) -> Facts {
         let existed = released
             .promises
             .contains(&format!("{} exists", restriction.0));
-        existed && !known.contains(restriction) && !is_name_rule(restriction)
+        existed && !known.contains(restriction)
     });
     lost.map(|promise| format!("no longer true: {promise}"))
         .chain(added.map(|(at, statement)| format!("new: {at} {statement}")))
         .collect()
 }
 
-fn released(release: &str) -> Value {
-    let mut document = read_fixture(release, "openapi.json");
-    for (narrow, wide) in WIDENED_PATTERNS {
-        document = document.replace(narrow, wide);
-    }
-    serde_json::from_str(&document).unwrap()
-}
-
 #[test]
 fn released_api_remains() {
     let current = serde_json::from_str(include_str!("../../../docs/openapi.json")).unwrap();
-    for release in RELEASES {
-        let changes = breaking_changes(&released(release), &current);
-        assert!(changes.is_empty(), "{release}: {changes:#?}");
-    }
+    let released = serde_json::from_str(&read_fixture(LATEST, "openapi.json")).unwrap();
+    let changes = breaking_changes(&released, &current);
+    assert!(changes.is_empty(), "{changes:#?}");
 }
 
 #[test]

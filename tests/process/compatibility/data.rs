@@ -82,6 +82,12 @@ const STORED_SINCE_0_8: [(&str, &str); 3] = [
     ("monitors/paused", "/spec/fail_on_error_result"),
 ];
 
+/// The same for the options that are stored since 0.10.0.
+const STORED_SINCE_0_10: [(&str, &str); 2] = [
+    ("monitors/paused", "/spec/ignore_instructions"),
+    ("monitors/paused", "/spec/trace_header"),
+];
+
 /// Fields of keys and agents that describe the running process instead of stored data.
 const VOLATILE: [&str; 15] = [
     "last_used_at",
@@ -118,6 +124,7 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         &STORED_SINCE_0_8,
         // Release 0.9.0 added no setting.
         &[],
+        &STORED_SINCE_0_10,
     ];
     for (path, pointer) in added[..=release.unwrap()].concat() {
         let current = recording.get("coordinator/admin.key", path).await;

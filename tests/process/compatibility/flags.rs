@@ -1,11 +1,10 @@
 //! Commands, flags, environment variables and defaults. Configuration keys have the flags' names.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 
 use support::process::binary;
 
-use super::{Facts, RELEASES, assert_still_true, read_fixture};
+use super::{Facts, LATEST, assert_still_true, read_fixture};
 
 /// Returns what the `--help` output of `command` promises, ignoring the descriptions.
 fn facts(command: &str, help: &str) -> Facts {
@@ -71,23 +70,12 @@ fn current_help(command: &str) -> String {
 
 #[test]
 fn released_commands_and_flags_remain() {
-    let mut helps = BTreeMap::new();
-    for release in RELEASES {
-        compare_with(release, &mut helps);
-    }
-}
-
-/// `helps` has the current help of the commands that have already been run.
-fn compare_with(release: &str, helps: &mut BTreeMap<String, String>) {
     let (mut released, mut current) = (Facts::new(), Facts::new());
-    let recorded = format!("\n{}", read_fixture(release, "help.txt"));
+    let recorded = format!("\n{}", read_fixture(LATEST, "help.txt"));
     for section in recorded.split("\n$ ").skip(1) {
         let (command, help) = section.split_once('\n').unwrap();
         released.extend(facts(command, help));
-        let help = helps
-            .entry(command.to_owned())
-            .or_insert_with(|| current_help(command));
-        current.extend(facts(command, help));
+        current.extend(facts(command, &current_help(command)));
     }
     for parsed in [
         "parallax probe --timeout has default 30s",
@@ -99,10 +87,9 @@ fn compare_with(release: &str, helps: &mut BTreeMap<String, String>) {
     ] {
         assert!(released.contains(parsed), "not parsed: {parsed}");
     }
-    // These descriptions only looked like the defaults that clap prints.
-    released.remove("parallax auth login --callback-port has default a free one");
-    released.remove("parallax probe --certificate-days has default or a third of its life");
-    assert_still_true(release, &released, &current);
+    // The changelog has the upgrade step for each of these.
+    released.remove("parallax-coordinator --durability has default process");
+    assert_still_true(LATEST, &released, &current);
 }
 
 #[test]

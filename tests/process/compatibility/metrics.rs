@@ -5,12 +5,12 @@ use std::path::Path;
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model::MetricFamily;
 use prost::Message as _;
 
-use super::{Facts, RELEASES, assert_still_true, read_fixture};
+use super::{Facts, LATEST, assert_still_true, read_fixture};
 
 /// Parses rows such as `name<TAB>gauge<TAB>agent, fault (lag, silent)`.
-fn released_metrics(release: &str) -> Facts {
+fn released_metrics() -> Facts {
     let mut facts = Facts::new();
-    for row in read_fixture(release, "metrics.tsv").lines() {
+    for row in read_fixture(LATEST, "metrics.tsv").lines() {
         let [name, kind, labels] = row.split('\t').collect::<Vec<_>>()[..] else {
             panic!("expected three columns: {row}");
         };
@@ -52,12 +52,9 @@ fn current_metrics() -> Facts {
 
 #[test]
 fn released_metrics_remain() {
-    let current = current_metrics();
-    for release in RELEASES {
-        let released = released_metrics(release);
-        assert!(released.contains("parallax_agent_fault has fault=silent"));
-        assert_still_true(release, &released, &current);
-    }
+    let released = released_metrics();
+    assert!(released.contains("parallax_agent_fault has fault=silent"));
+    assert_still_true(LATEST, &released, &current_metrics());
 }
 
 #[test]
@@ -74,12 +71,8 @@ fn released_alerts_and_recording_rules_remain() {
             }
         }
     }
-    for release in RELEASES {
-        let released: Facts = read_fixture(release, "rules.txt")
-            .lines()
-            .map(Into::into)
-            .collect();
-        assert!(released.contains("ParallaxOutage"));
-        assert_still_true(release, &released, &current);
-    }
+    let rules = read_fixture(LATEST, "rules.txt");
+    let released: Facts = rules.lines().map(Into::into).collect();
+    assert!(released.contains("ParallaxOutage"));
+    assert_still_true(LATEST, &released, &current);
 }

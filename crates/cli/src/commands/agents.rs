@@ -406,7 +406,7 @@ mod tests {
         assert_eq!(row(1), "ap-1 ap host-ap-1 false revoked - -");
         assert_eq!(
             row(2),
-            "eu-1 eu host-eu-1 false disconnected 0 0.1.0+3dd1d5c"
+            "eu-1 eu host-eu-1 false disconnected 0 0.10.0+b46a1191123f"
         );
     }
 

@@ -119,7 +119,7 @@ mod tests {
         let row: Vec<&str> = shown.lines().nth(1).unwrap().split_whitespace().collect();
         assert_eq!(
             row.join(" "),
-            "2026-12-26T01:40:03.936Z admin-key-file file 127.0.0.1 createToken eu-1 ok 1"
+            "2027-01-08T18:37:46.733Z admin-key-file file 127.0.0.1 createToken eu-1 ok 1"
         );
     }
 

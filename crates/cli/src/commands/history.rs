@@ -203,7 +203,7 @@ mod tests {
         history["points"] = json!([]);
         assert_eq!(
             super::render(&sample::parse(&history)),
-            "no results from 2026-12-25T01:30:00Z to 2026-12-26T01:45:00Z\n"
+            "no results from 2027-01-07T18:30:00Z to 2027-01-08T18:45:00Z\n"
         );
     }
 }

@@ -407,7 +407,7 @@ mod tests {
     #[test]
     fn renders_the_status_from_a_released_coordinator() {
         let list: MonitorList = parse(&sample::response("monitors"));
-        assert_eq!(list.monitors[1].id.as_str(), "docs");
+        assert_eq!(list.monitors[3].id.as_str(), "docs");
         let mut status = docs();
         status["url"] = json!("https://mcp.example.com/mcp");
         status["load"]["thinned"] = json!({ "interval": "2m", "from": "1m" });

@@ -13,9 +13,9 @@ fn serve_json(body: &Value) -> String {
     serve_api("200 OK", &body.to_string())
 }
 
-/// Returns the response that a coordinator of version 0.1.0 gave for `/api/v1/{path}`.
+/// Returns the response that a coordinator of version 0.10.0 gave for `/api/v1/{path}`.
 fn released_response(path: &str) -> Value {
-    let all = include_str!("../../../../tests/compatibility/0.1.0/responses.json");
+    let all = include_str!("../../../../tests/compatibility/0.10.0/responses.json");
     serde_json::from_str::<Value>(all).unwrap()[path].take()
 }
 
