@@ -308,7 +308,7 @@ fn apply_reports_all_invalid_files_and_applies_nothing() {
     assert_eq!(output.status.code(), Some(5));
     let stderr = text(&output.stderr);
     assert!(
-        stderr.contains("parallax: monitor a: ") && stderr.contains("0 of 1"),
+        stderr.contains("parallax: nothing was applied: ") && stderr.contains("tcp_refused"),
         "{stderr}"
     );
 }

@@ -8,7 +8,7 @@ use super::{URL, User, get};
 const HOOK: &str = "http://127.0.0.1:9/hook";
 
 #[tokio::test]
-async fn add_takes_the_options_of_probe_and_apply_warns_about_the_lost_token() {
+async fn add_takes_the_options_of_probe_and_apply_keeps_the_token() {
     let coordinator = Coordinator::start().await;
     let user = User::logged_in(&coordinator).await;
     user.write("token", "a${B}c\n");
@@ -30,14 +30,50 @@ async fn add_takes_the_options_of_probe_and_apply_warns_about_the_lost_token() {
         .await;
     assert_eq!(same.json()["dry_run"], "unchanged");
 
-    user.write("m.yaml", &format!("monitors: {{docs: {{url: '{URL}'}}}}"));
-    for is_lost in [true, false] {
-        let stderr = user.run("apply m.yaml").await.ok().stderr;
+    // The source differs from the monitor's, which must not hide the loss.
+    let file = format!("monitors: {{another: {{url: '{URL}'}}, docs: {{url: '{URL}'}}}}");
+    user.write("m.yaml", &file);
+    for options in ["", "--source git --adopt"] {
+        let refused = user.run(&format!("apply m.yaml {options}")).await;
+        let stderr = &refused.stderr;
+        assert!(
+            stderr.contains("/headers/Authorization") && stderr.contains("--allow-secret-removal"),
+            "{stderr}"
+        );
+        assert_eq!(refused.code, 7, "{stderr}");
+        let monitors = &get(&coordinator, "monitors").await["monitors"];
+        assert_eq!(monitors.as_array().unwrap().len(), 1);
+        assert_eq!(monitors[0]["spec"]["headers"]["Authorization"], "(hidden)");
+    }
+    let blank =
+        format!("monitors: {{docs: {{url: '{URL}', headers: {{Authorization: 'Bearer '}}}}}}");
+    user.write("blank.yaml", &blank);
+    user.run("apply blank.yaml")
+        .await
+        .fails(7, "/headers/Authorization");
+
+    for (options, is_lost) in [
+        ("--dry-run", true),
+        ("--allow-secret-removal", true),
+        ("", false),
+    ] {
+        let stderr = user
+            .run(&format!("apply m.yaml {options}"))
+            .await
+            .ok()
+            .stderr;
         assert_eq!(
             stderr.contains("deletes the stored secret"),
             is_lost,
             "{stderr}"
         );
+    }
+
+    for (token, status) in [(", token: tk_first", 0), (", token: tk_second", 0), ("", 7)] {
+        let file = format!("channels: {{phone: {{type: ntfy, url: '{HOOK}'{token}}}}}");
+        user.write("c.yaml", &file);
+        let run = user.run("apply c.yaml").await;
+        assert_eq!(run.code, status, "{}", run.stderr);
     }
     coordinator.stop().await;
 }

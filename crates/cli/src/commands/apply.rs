@@ -34,6 +34,7 @@ use crate::exit;
 use crate::maintenance_series::Series;
 use crate::monitor_file::Variables;
 use crate::url_secrets::SecretUrls;
+use losses::Losses;
 use report::Report;
 
 /// Arguments of `parallax apply`.
@@ -62,6 +63,9 @@ pub(crate) struct ApplyArgs {
     /// Make the source the owner of the resources in the files that already exist
     #[arg(long, requires = "source")]
     adopt: bool,
+    /// Remove the stored secrets that the files lack. Without this, a person is asked and a script fails
+    #[arg(long)]
+    allow_secret_removal: bool,
     /// Probe each server without a credential from this host, and check its login if it needs one
     #[arg(long)]
     login_check: bool,
@@ -69,6 +73,16 @@ pub(crate) struct ApplyArgs {
     output: DataFormat,
     #[command(flatten)]
     api: Options,
+}
+
+impl ApplyArgs {
+    /// Returns a request without monitors.
+    fn request_options(&self) -> ApplyRequest {
+        let mut options = ApplyRequest::default();
+        options.source.clone_from(&self.source);
+        (options.adopt, options.dry_run) = (self.adopt, self.dry_run);
+        options
+    }
 }
 
 fn source_name(text: &str) -> Result<String, &'static str> {
@@ -85,6 +99,16 @@ pub(crate) enum Error {
     /// A variable that stands for a secret is misused, so nothing was applied.
     #[error("nothing was applied: {0}")]
     Variable(String),
+    /// A person has declined to lose a secret or scheduled maintenance.
+    #[error("nothing was applied; `parallax monitor export` writes a file that keeps them")]
+    Declined,
+    /// Stored secrets would be lost, and nobody can be asked.
+    #[error(
+        "nothing was applied, because stored secrets would be lost:\n{0}\n\
+         To keep them, start from the file that `parallax export` writes. To remove them, pass \
+         --allow-secret-removal"
+    )]
+    SecretRemoval(String),
     /// A file's format is unknown, or stdin was given twice.
     #[error("{0}")]
     Usage(String),
@@ -102,7 +126,7 @@ pub(crate) enum Error {
         /// The result of [`Run::doubt`].
         doubt: &'static str,
     },
-    /// The channels, routes, SLOs and status pages could not be checked.
+    /// The definitions could not be checked.
     #[error("nothing was applied: {0}")]
     Check(api::Error),
     /// The channels, routes, SLOs and status pages failed after the monitors were applied.
@@ -133,7 +157,11 @@ fn resources_outcome(error: &api::Error) -> &'static str {
 impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::Files(_) | Self::Variable(_) | Self::Incomplete(_) => exit::CONFIG,
+            Self::Files(_)
+            | Self::Variable(_)
+            | Self::Declined
+            | Self::SecretRemoval(_)
+            | Self::Incomplete(_) => exit::CONFIG,
             Self::Usage(_) => exit::USAGE,
             Self::Monitor { error, .. } => error.exit_code(),
             Self::Prune(error)
@@ -156,6 +184,7 @@ struct Run<'a> {
     kept: BTreeSet<MonitorId>,
     /// The variables of each monitor's secrets that are not set.
     unset: BTreeMap<MonitorId, Vec<String>>,
+    secret_urls: SecretUrls,
     sender: Sender<'a>,
     progress: Progress,
     report: Report,
@@ -208,15 +237,7 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         secret_urls.add(&change.id, &change.spec);
     }
     stored_arguments::restore(&args.api, &mut changes).await;
-    if !args.dry_run && !losses::confirm(&args.api, &changes).await {
-        let hint = "nothing was applied; `parallax monitor export` writes a file that keeps them";
-        return Err(Error::Variable(hint.to_owned()));
-    }
-    secret_urls.warn_saved();
 
-    let mut options = ApplyRequest::default();
-    options.source.clone_from(&args.source);
-    (options.adopt, options.dry_run) = (args.adopt, args.dry_run);
     let mut run = Run {
         args: &args,
         variables,
@@ -225,7 +246,8 @@ pub(crate) async fn apply(args: ApplyArgs) -> Result<(), Error> {
         series,
         kept,
         unset,
-        sender: Sender::new(&args.api, options),
+        secret_urls,
+        sender: Sender::new(&args.api, args.request_options()),
         progress: Progress::for_stderr(false),
         report: Report::default(),
     };
@@ -269,6 +291,9 @@ impl Run<'_> {
     async fn apply(&mut self, skipped: &[Skipped]) -> Result<(), Error> {
         let prunes = self.args.prune && !skipped.iter().any(Skipped::is_problem);
         let planned = resources::check(self.args, &self.definitions, prunes, &self.changes).await?;
+        losses::confirm(self.args, &self.changes, planned.as_ref()).await?;
+        self.secret_urls.warn_saved();
+
         let sets_routes = planned.as_ref().is_some_and(resources::concerns_routing);
         self.apply_monitors(sets_routes).await?;
         let mut outcome = match planned {
@@ -288,6 +313,9 @@ impl Run<'_> {
 
     fn report_resources(&mut self, mut outcome: ResourceOutcome) -> Result<(), Error> {
         for applied in &mut outcome.resources {
+            let mut losses = Losses::default();
+            losses.add_resource(applied);
+            losses.print(self.args);
             self.variables.hide_values(&mut applied.changes);
             if !self.args.output.is_json() {
                 report::print_resource(applied)?;
@@ -307,7 +335,9 @@ impl Run<'_> {
             self.progress.clear();
             let sent = sent.map_err(|error| self.failure(rest[0].id.clone(), error))?;
             for (mut applied, change) in sent.applied.into_iter().zip(rest) {
-                crate::style::eprint(&losses::describe(&applied.monitor));
+                let mut losses = Losses::default();
+                losses.add_monitor(&applied.monitor, &change.spec);
+                losses.print(self.args);
                 self.variables.hide_values(&mut applied.monitor.changes);
                 let is_json = self.args.output.is_json();
                 if (sets_routes || !is_json) && applied.monitor.warnings.iter().any(is_uncovered) {

@@ -39,7 +39,7 @@ fn api_commands_print_results_and_errors() {
 
     let agents = serve_json(&released_response("agents"));
     let stdout = text(&parallax(&["agents", "--api", &agents]).stdout);
-    let row = "eu-1   eu      host-eu-1  false      disconnected  0      0.1.0+3dd1d5c";
+    let row = "eu-1   eu      host-eu-1  false      disconnected  0      0.10.0+b46a1191123f";
     assert!(stdout.contains(row), "{stdout}");
 
     let table = [
@@ -178,6 +178,8 @@ fn json_output_keeps_fields_that_the_cli_does_not_know() {
     let file = dir.path().join("monitors.yaml");
     std::fs::write(&file, "monitors: {docs: {url: 'https://a.example/mcp'}}").unwrap();
     let mut monitor = released_response("monitors/docs");
+    // A dry run that looks for lost secrets precedes the real request.
+    monitor["dry_run"] = json!("unchanged");
     monitor["spec"]["added_later"] = json!(1);
     monitor["load"]["added_later"] = json!(1);
     let command = format!("apply --output json -f {}", file.display());
