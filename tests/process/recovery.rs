@@ -6,6 +6,7 @@ mod disks;
 mod password;
 mod restore;
 mod round_trip;
+mod stopped_backups;
 mod unreadable;
 
 use serde_json::Value;

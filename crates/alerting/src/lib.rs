@@ -3,6 +3,7 @@
 
 mod addresses;
 mod agents;
+mod backups;
 mod burns;
 mod detectors;
 mod facts;
@@ -21,6 +22,8 @@ mod tests;
 mod tracker;
 mod transitions;
 mod unseen;
+
+pub use backups::accept_stopped_backups;
 
 /// Items for other Parallax crates. They are not part of the stable API.
 #[doc(hidden)]

@@ -53,16 +53,27 @@ impl DamagedLog {
     /// Ends the problem if its incident is `id`, which a person is about to resolve. Returns `true`
     /// in that case. The resolution then needs no snooze.
     pub fn accept(&self, engine: &mut Engine, id: u64, now: Ms) -> bool {
-        let subject = self.subject();
-        if engine.active_incident(&subject) != Some(id) {
-            return false;
-        }
-
-        let mut observation = Observation::new(subject, Signal::Clear, now);
-        "A person has accepted the state of the store".clone_into(&mut observation.text);
-        engine.handle(observation.into(), now);
-        true
+        let text = "A person has accepted the state of the store";
+        end_by_hand(engine, self.subject(), id, text, now)
     }
+}
+
+/// Ends the problem of `subject` if its incident is `id`. Returns `true` in that case.
+pub(crate) fn end_by_hand(
+    engine: &mut Engine,
+    subject: Subject,
+    id: u64,
+    text: &str,
+    now: Ms,
+) -> bool {
+    if engine.active_incident(&subject) != Some(id) {
+        return false;
+    }
+
+    let mut observation = Observation::new(subject, Signal::Clear, now);
+    text.clone_into(&mut observation.text);
+    engine.handle(observation.into(), now);
+    true
 }
 
 impl Findings {

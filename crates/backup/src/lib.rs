@@ -13,11 +13,13 @@ mod archive;
 mod bucket;
 mod manifest;
 mod place;
+mod rhythm;
 
 pub use archive::{ArchiveError, Unpacker, pack};
 pub use bucket::{Bucket, BucketError};
 pub use manifest::{About, File, Manifest, ManifestError};
 pub use place::{Place, PlaceError};
+pub use rhythm::{Rhythm, Stall};
 
 /// The maximum size of a file in a backup. The store's files are about 64 MiB.
 pub const MAX_FILE_BYTES: usize = 1 << 30;

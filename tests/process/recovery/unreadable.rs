@@ -85,7 +85,7 @@ async fn assert_reported_until_repaired(rig: &Rig) {
     until_resolved(rig, &incident).await;
 }
 
-fn open_store(rig: &Rig) -> RocksStore {
+pub(super) fn open_store(rig: &Rig) -> RocksStore {
     let options = Options {
         durability: Durability::Process,
         seed: 1,

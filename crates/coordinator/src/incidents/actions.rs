@@ -281,11 +281,21 @@ impl Incidents {
             return Err(ActionError::restricted(author));
         }
 
-        let damaged_logs = &self.sources.damaged_logs;
+        let (damaged_logs, upkeep) = (&self.sources.damaged_logs, &self.sources.upkeep);
+        let rhythm = upkeep.backup_rhythm.lock().clone();
         let resolve = |engine: &mut Engine, now| {
             // A refused note must leave the problem as it is.
             engine.add_note(id, note.clone(), author, now)?;
-            let is_accepted = author.monitors.is_none() && damaged_logs.accept(engine, id, now);
+            let mut is_accepted = false;
+            if author.monitors.is_none() {
+                if alerting::accept_stopped_backups(engine, id, now) {
+                    // Backups must become regular again before they can stop.
+                    *upkeep.backup_rhythm.lock() = backup::Rhythm::default();
+                    is_accepted = true;
+                } else {
+                    is_accepted = damaged_logs.accept(engine, id, now);
+                }
+            }
             let snooze = if is_accepted { None } else { snooze };
             engine.resolve(id, None, author, snooze, now)
         };
@@ -294,6 +304,10 @@ impl Incidents {
             self.request_recheck(incident.monitors.clone());
         }
 
+        if *upkeep.backup_rhythm.lock() != rhythm {
+            let store = &self.sources.store;
+            upkeep.store_rhythm(store, Transaction::new()).await?;
+        }
         // The next scan repeats this after a failure.
         let _ = self.read(|engine| damaged_logs.refresh(engine)).await;
         Ok(incident)

@@ -119,6 +119,13 @@ impl Incidents {
             // The engine is locked, so no resolution can come between this and the scan.
             let damaged_logs = self.sources.damaged_logs.refresh(&tracker.engine);
             scan.findings.add_damaged_logs(&damaged_logs, self.now());
+            // A cluster is backed up without Parallax, even if it has imported an embedded store.
+            if self.sources.data_dir.is_some()
+                && let Some(stall) = self.sources.upkeep.backup_rhythm.lock().stall(self.now())
+            {
+                scan.findings
+                    .add_stopped_backups(stall.latest, stall.gap, self.now());
+            }
             tracker
                 .handle_scan(&Lookup::new(self), scan.findings)
                 .await?;
