@@ -103,7 +103,8 @@ impl<'a> Word<'a> {
 }
 
 fn find(text: &[u8]) -> Vec<Range<usize>> {
-    const SHAPES: [fn(Word<'_>) -> Option<Range<usize>>; 7] = [
+    type Shape = fn(Word<'_>) -> Option<Range<usize>>;
+    const SHAPES: [Shape; 7] = [
         urls::password,
         urls::go_dsn_password,
         keys::private_key,
@@ -158,13 +159,12 @@ fn secret_at(
 
 /// Returns whether a value is empty, already masked, or stands for a secret in an instruction.
 fn is_placeholder(value: &[u8]) -> bool {
-    const STARTS: [&str; 8] = [
+    const STARTS: [&str; 7] = [
         "[redacted",
         "[filtered",
         "(hidden",
         "%28hidden",
         "${",
-        "<",
         "your_",
         "your-",
     ];
@@ -175,6 +175,7 @@ fn is_placeholder(value: &[u8]) -> bool {
     value.iter().all(|byte| matches!(byte, b'*' | b'.'))
         || value == b"VALUE"
         || is_variable
+        || value.starts_with(b"<") && (value.ends_with(b">") || is_ordinary_word(&value[1..]))
         || STARTS.iter().any(|start| begins_with(value, start))
 }
 
@@ -186,6 +187,18 @@ fn is_ordinary_word(value: &[u8]) -> bool {
     let has_mixed_case =
         tail.iter().any(u8::is_ascii_uppercase) && tail.iter().any(u8::is_ascii_lowercase);
     value.len() <= MAX_WORD_BYTES && value.iter().all(is_letter) && !has_mixed_case
+}
+
+/// Returns whether a value has a long run of letters and digits, which no host name, path or time has.
+fn looks_generated(value: &[u8]) -> bool {
+    const MIN_RUN_BYTES: usize = 8;
+    value
+        .split(|byte| !byte.is_ascii_alphanumeric())
+        .any(|run| {
+            run.len() >= MIN_RUN_BYTES
+                && run.iter().any(u8::is_ascii_digit)
+                && run.iter().any(u8::is_ascii_alphabetic)
+        })
 }
 
 const fn is_word_byte(byte: u8) -> bool {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use http::{HeaderMap, HeaderValue};
 use mcp::Listing;
+use model::TargetUrl;
 use serde_json::Value;
 
 use crate::job::Job;
@@ -44,6 +45,16 @@ pub(crate) fn secrets(job: &Job) -> Vec<String> {
         }
     }
     Vec::from_iter(secrets)
+}
+
+/// Returns the values in a URL's query that are long enough to be a passphrase. A name without a
+/// value counts as one. Shorter values are mostly words, which a server also uses independently.
+pub(crate) fn query_values(url: &TargetUrl) -> impl Iterator<Item = String> {
+    let pairs = url.as_url().query_pairs();
+    let values = pairs.map(|(name, value)| if value.is_empty() { name } else { value });
+    values
+        .filter(|value| value.len() >= MIN_RANDOM_LEN)
+        .map(String::from)
 }
 
 /// Returns the secret parts of a `Cookie` header that returns the server's own cookies. A value is

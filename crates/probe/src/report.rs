@@ -121,9 +121,9 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
 pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
-    let query = probed.plan.url.as_url().query_pairs();
-    let query_values = query.map(|(_, value)| value.into_owned());
-    probed.header_values.extend(query_values);
+    let query_values = redact::query_values(&probed.plan.url);
+    let is_no_tool = |value: &String| probed.plan.calls.iter().all(|call| call.name != *value);
+    probed.header_values.extend(query_values.filter(is_no_tool));
     let (plan, facts) = (probed.plan, probed.facts);
     let health = probed.health.map(|health| health.report);
     let arguments = sent_arguments(&probed.sequence);
@@ -235,6 +235,12 @@ fn finish(
         secrets.extend_from_slice(&sent.credentials);
         let scrubber = Scrubber::new(&secrets);
         report.quotes_mut().for_each(|text| scrubber.scrub(text));
+        // Unlike the other values that were sent, these are also redacted from a degraded probe.
+        let in_query = redact::query_values(&report.url).filter(|it| sent.values.contains(it));
+        let in_query = Vec::from_iter(in_query);
+        report
+            .quotes_mut()
+            .for_each(|text| redact::text(text, &in_query));
         if has_quote || !matches!(report.outcome, Outcome::Degraded { .. }) {
             secrets.extend_from_slice(&sent.keys);
             let scrubber = Scrubber::new(&secrets).with_values(&sent);

@@ -120,8 +120,7 @@ async fn no_message_log_result_or_response_has_a_planted_secret() {
 
     let request = json!({ "name": "reader", "scope": "read" });
     let key = rig.call("POST", "keys", &request).await.json();
-    let routes =
-        "monitors monitors/docs monitors/docs/status statuses changes incidents";
+    let routes = "monitors monitors/docs monitors/docs/status statuses changes incidents";
     for route in routes.split(' ').chain([incident.as_str()]) {
         let request =
             support::http_client::client().get(format!("http://{}/api/v1/{route}", rig.http));
@@ -136,6 +135,28 @@ async fn no_message_log_result_or_response_has_a_planted_secret() {
     for log in ["coordinator.log", "eu-1.log"] {
         secrets.search(log, &std::fs::read(rig.path(log)).unwrap());
     }
+}
+
+#[tokio::test]
+async fn only_a_long_query_value_is_redacted_from_an_error() {
+    let error = "production is down for get_code_context, key correct-horse-battery";
+    let target = Target::with_responder(move |_| (500, "", error.into())).await;
+    let query = "env=production&tools=get_code_context&s=correct-horse-battery";
+    let url = format!("http://{}/mcp?{query}", target.address);
+
+    let args = [
+        "probe",
+        &url,
+        "--call",
+        "get_code_context",
+        "--output",
+        "json",
+    ];
+    let text = Cli::local().run_args(args).await.text();
+    assert!(
+        text.contains("production is down for get_code_context, key [redacted]"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use super::budget::OverLimit;
 use super::condition::{Condition, Conditions, Document, Violation};
+use crate::argument_secrets::is_credential_name;
 use crate::mask;
 use crate::text::line;
 use crate::tool_result::{TEXT_PATH, describes_error, quote_result};
@@ -29,6 +30,12 @@ pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) 
         (Violation::Missing(value), None) => {
             format!("{subject} is missing from {}", outline(value))
         }
+        (Violation::Unmet(condition, Value::String(text)), None)
+            if !text.is_empty() && names_credential(&subject) =>
+        {
+            let expected = expected(*condition);
+            format!("{subject} is {}, expected it {expected}", mask::REDACTED)
+        }
         (Violation::Unmet(condition @ Condition::NotContains(part), value), None) => {
             let expected = expected(*condition);
             format!(
@@ -41,6 +48,14 @@ pub(super) fn violation(conditions: &Conditions<'_>, violation: &Violation<'_>) 
             format!("{subject} is {}, expected it {expected}", quote(value))
         }
     }
+}
+
+/// Returns whether a [`subject`] ends with the name of a credential.
+fn names_credential(subject: &str) -> bool {
+    let mut words = subject.rsplit(|c: char| !c.is_alphanumeric() && !"_-".contains(c));
+    words
+        .find(|word| !word.is_empty())
+        .is_some_and(is_credential_name)
 }
 
 /// Describes why the assertion with this number, from 1, has no outcome.

@@ -34,7 +34,7 @@ const PREFIXES: [&str; 54] = [
 pub(super) fn prefixed_key(word: Word<'_>) -> Option<Range<usize>> {
     const MIN_KEY_BYTES: usize = 16;
     /// A name such as `npm_config_registry` has no part that is this long and looks generated.
-    const MIN_PART_BYTES: usize = 10;
+    const MIN_PART_BYTES: usize = 12;
 
     let rest = &word.text[word.start..];
     let is_prefix = |it: &&&str| it.as_bytes()[0] == rest[0] && rest.starts_with(it.as_bytes());

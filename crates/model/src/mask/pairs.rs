@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
+use memchr::memmem;
+
 use super::{
-    Word, begins_with, is_ordinary_word, is_word_byte, keys, length_until, run_length, secret_at,
-    trimmed_length,
+    Word, begins_with, is_ordinary_word, is_word_byte, keys, length_until, looks_generated,
+    run_length, secret_at, trimmed_length,
 };
 use crate::argument_secrets::{is_arn, is_credential_name};
-use crate::response::is_random;
 
 /// Endings of the names of passwords.
 const PASSWORDS: [&str; 5] = ["password", "passwd", "pwd", "passphrase", "_pass"];
@@ -23,7 +24,8 @@ const KEYS: [&str; 8] = [
     "xamzsignature",
 ];
 /// Endings of the names of tokens that grant nothing.
-const CURSORS: [&str; 7] = [
+const CURSORS: [&str; 8] = [
+    "maxtoken",
     "pagetoken",
     "nexttoken",
     "continuationtoken",
@@ -33,10 +35,15 @@ const CURSORS: [&str; 7] = [
     "idempotencytoken",
 ];
 /// Values that describe a credential instead of being one.
-const STATES: [&str; 14] = [
+const STATES: [&str; 20] = [
+    "denied",
+    "disabled",
     "empty",
+    "enabled",
     "expired",
+    "failed",
     "false",
+    "incorrect",
     "invalid",
     "missing",
     "nil",
@@ -44,11 +51,14 @@ const STATES: [&str; 14] = [
     "none",
     "null",
     "required",
+    "success",
     "true",
     "undefined",
     "unset",
     "yes",
 ];
+/// Parts of the name of an environment variable that may hold a secret.
+const VARIABLE_PARTS: [&str; 4] = ["KEY", "PASS", "SECRET", "TOKEN"];
 const SCHEMES: [&str; 4] = ["basic ", "bearer ", "token ", "apikey "];
 
 /// What a name says about its value.
@@ -58,6 +68,8 @@ enum Kind {
     Password,
     /// A program has generated it.
     Key,
+    /// The name has other meanings too, so the value must look generated.
+    Ambiguous,
 }
 
 /// What joins a name and its value.
@@ -82,7 +94,14 @@ pub(super) fn value(name: Word<'_>) -> Option<Range<usize>> {
         return keys::credentials(text, start + scheme.len());
     }
 
-    let closing = match rest.first()? {
+    // A list or an option holds the value, or a message about it.
+    let wrappers = ["[\"", "['", "Some(\""];
+    let wrapper = wrappers
+        .into_iter()
+        .find(|it| rest.starts_with(it.as_bytes()));
+    let (kind, start) = wrapper.map_or((kind, start), |it| (Kind::Ambiguous, start + it.len() - 1));
+
+    let closing = match text.get(start)? {
         quote @ (b'"' | b'\'' | b'`') => *quote,
         // ODBC quotes a value with braces.
         b'{' if text[start - 1] == b'=' => b'}',
@@ -139,7 +158,13 @@ fn kind(word: Word<'_>) -> Option<Kind> {
     let is_key = is_credential_name(&name)
         || ends_with(&KEYS) && !ends_with(&CURSORS)
         || is_in_query && ["key", "pass", "sig", "signature"].contains(&name.as_str());
-    is_key.then_some(Kind::Key)
+    let lead = &word.text[word.start.saturating_sub("API ".len())..word.start];
+    if is_key || name == "key" && lead.eq_ignore_ascii_case(b"API ") {
+        return Some(Kind::Key);
+    }
+
+    let has_part = |part: &&str| memmem::find(word.bytes(), part.as_bytes()).is_some();
+    (name.ends_with("pass") || VARIABLE_PARTS.iter().any(has_part)).then_some(Kind::Ambiguous)
 }
 
 fn is_secret(value: &[u8], kind: Kind, joint: Joint) -> bool {
@@ -147,21 +172,30 @@ fn is_secret(value: &[u8], kind: Kind, joint: Joint) -> bool {
     const MIN_BARE_PASSWORD_BYTES: usize = 6;
 
     let text = String::from_utf8_lossy(value);
-    let is_state = STATES.iter().any(|state| text.eq_ignore_ascii_case(state));
+    let is_prose = value.split(|byte| *byte == b' ').all(is_ordinary_word);
+    let is_state = |word: &str| STATES.iter().any(|state| word.eq_ignore_ascii_case(state));
     // A space shows that the quote before the value closes a quotation, as in `no "password=" in it`.
-    if is_state || text.starts_with(' ') || is_arn(&text) {
+    if is_prose && text.split(' ').any(is_state) || text.starts_with(' ') || is_arn(&text) {
         return false;
     }
 
-    let is_prose = || value.split(|byte| *byte == b' ').all(is_ordinary_word);
+    let is_long_enough = value.len() >= MIN_KEY_BYTES;
     match (kind, joint) {
         (Kind::Password, Joint::Assignment | Joint::ColonAndQuote) => true,
-        (Kind::Password, Joint::Colon) => value.len() >= MIN_BARE_PASSWORD_BYTES && !is_prose(),
-        (Kind::Key, Joint::Assignment) => {
-            value.len() >= MIN_KEY_BYTES && !(text.contains(' ') && is_prose())
+        (Kind::Key, Joint::Assignment) => is_long_enough && !(text.contains(' ') && is_prose),
+        (Kind::Key, Joint::ColonAndQuote) => is_long_enough && !text.contains(' ') && !is_prose,
+        // A sentence may continue with a path, a URL or an exception.
+        (_, Joint::Colon)
+            if text.starts_with('/') || text.contains("://") || text.contains('(') =>
+        {
+            false
         }
-        (Kind::Key, Joint::ColonAndQuote) => value.len() >= MIN_KEY_BYTES && !is_prose(),
-        (Kind::Key, Joint::Colon) => is_random(&text) && !text.contains("://"),
+        (Kind::Password, Joint::Colon) => {
+            value.len() >= MIN_BARE_PASSWORD_BYTES
+                && !is_prose
+                && !value.iter().all(u8::is_ascii_alphabetic)
+        }
+        (Kind::Key, Joint::Colon) | (Kind::Ambiguous, _) => looks_generated(value),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{
-    JUDGED_BYTES, Word, begins_with_ellipsis, is_placeholder, is_word_byte, length_until,
+    JUDGED_BYTES, Word, begins_with_ellipsis, is_placeholder, length_until, looks_generated,
     run_length,
 };
 
@@ -15,7 +15,9 @@ pub(super) fn password(scheme: Word<'_>) -> Option<Range<usize>> {
     let authority = scheme.following().strip_prefix(b"://")?;
     let url = &authority[..length_until(authority, ends_url)];
     let user_length = run_length(url, |byte| !b":/?#[,;'".contains(&byte));
-    let rest = url[user_length..].strip_prefix(b":")?;
+    let Some(rest) = url[user_length..].strip_prefix(b":") else {
+        return key_as_user(scheme.end + "://".len(), &url[..user_length]);
+    };
 
     let length = match rest.iter().position(|byte| *byte == b'@') {
         Some(first) => {
@@ -28,6 +30,14 @@ pub(super) fn password(scheme: Word<'_>) -> Option<Range<usize>> {
     };
     let start = scheme.end + "://".len() + user_length + ":".len();
     (!begins_with_port(rest) && !is_placeholder(&rest[..length])).then_some(start..start + length)
+}
+
+/// Finds the key in `KEY@host`, which begins at `start`.
+fn key_as_user(start: usize, authority: &[u8]) -> Option<Range<usize>> {
+    const MIN_KEY_BYTES: usize = 16;
+    let length = memchr::memrchr(b'@', authority)?;
+    (length >= MIN_KEY_BYTES && looks_generated(&authority[..length]))
+        .then_some(start..start + length)
 }
 
 /// Finds the password in `user:password@tcp(host)`, the form of Go's MySQL driver.
@@ -52,6 +62,6 @@ fn ends_url(rest: &[u8]) -> bool {
 fn begins_with_port(rest: &[u8]) -> bool {
     const MAX_DIGITS: usize = 5;
     let digits = run_length(rest, |byte| byte.is_ascii_digit());
-    let continues = |byte: &u8| is_word_byte(*byte) || b"@!$%^*+=~".contains(byte);
-    (1..=MAX_DIGITS).contains(&digits) && !rest.get(digits).is_some_and(continues)
+    let ends_authority = |byte: &u8| b"/?,;')".contains(byte);
+    (1..=MAX_DIGITS).contains(&digits) && rest.get(digits).is_none_or(ends_authority)
 }

@@ -55,7 +55,7 @@ pub struct Authorization {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<ClientAuthentication>,
     /// Issuer URL of the authorization server that the credential belongs to. If omitted, the
-    /// credential is sent to whichever authorization server the target specifies.
+    /// first issuer that issues a token is pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<String>,
     /// URL of the token endpoint. Setting it skips discovery.

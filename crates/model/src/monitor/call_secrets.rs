@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::secret::HIDDEN;
 use super::{CallSpec, FieldError, MonitorSpec};
@@ -52,6 +52,13 @@ fn replace(call: &mut CallSpec, mut replacement: impl FnMut(&str, &str) -> Optio
     }
 }
 
+/// Returns a call's arguments without their credentials.
+fn other_arguments(call: &CallSpec) -> Map<String, Value> {
+    let mut call = call.clone();
+    replace(&mut call, |_, _| Some(HIDDEN.to_owned()));
+    call.arguments
+}
+
 impl MonitorSpec {
     /// Returns the credentials in the arguments and answers of the calls.
     #[must_use]
@@ -78,14 +85,18 @@ impl MonitorSpec {
     }
 
     /// Replaces each `(hidden)` credential with that of the stored call of the same tool. Several
-    /// calls of one tool are matched in their order.
+    /// calls of one tool are matched by their other arguments, or else in their order.
     pub(super) fn keep_call_secrets(&mut self, stored: Option<&Self>) -> Vec<FieldError> {
         let moved = stored.and_then(|stored| self.changed_destination(stored));
         let mut unmatched = Vec::from_iter(stored.iter().flat_map(|stored| &stored.calls));
 
         let mut problems = Vec::new();
         for (index, call) in self.calls.iter_mut().enumerate() {
-            let position = unmatched.iter().position(|old| old.name == call.name);
+            let is_same_tool = |old: &&CallSpec| old.name == call.name;
+            let arguments = other_arguments(call);
+            let is_same_call = |old| is_same_tool(old) && other_arguments(old) == arguments;
+            let position = unmatched.iter().position(is_same_call);
+            let position = position.or_else(|| unmatched.iter().position(is_same_tool));
             let old = position.map(|position| secrets_of(unmatched.remove(position)));
             let old = BTreeMap::from_iter(old.unwrap_or_default());
 
@@ -129,6 +140,19 @@ mod tests {
         assert_eq!(edited.keep_call_secrets(Some(&stored)), []);
         let expected = spec("https://x/", &[("b", "2"), ("a", "1"), ("a", "new")]);
         assert_eq!(edited, expected);
+    }
+
+    #[test]
+    fn calls_of_one_tool_keep_their_secrets_when_they_are_swapped() {
+        let mut stored = spec("https://x/", &[("a", "1"), ("a", "2")]);
+        stored.calls[1].arguments["q"] = "b".into();
+        let mut swapped = stored.clone();
+        swapped.calls.reverse();
+
+        let mut edited = swapped.clone();
+        edited.hide_call_secrets(|_| true);
+        assert_eq!(edited.keep_call_secrets(Some(&stored)), []);
+        assert_eq!(edited, swapped);
     }
 
     #[test]

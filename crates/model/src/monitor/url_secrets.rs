@@ -89,7 +89,9 @@ impl UrlField {
         let named = pairs.iter().filter(|(name, _)| names_credential(name));
         secrets.extend(named.map(|(_, value)| value.clone().into_owned()));
         // A query can consist of only a key.
-        let bare = pairs.iter().filter(|(_, value)| value.is_empty());
+        let bare = pairs
+            .iter()
+            .filter(|(_, value)| value.trim_matches('=').is_empty());
         secrets.extend(bare.map(|(name, _)| name.clone().into_owned()));
         secrets.retain(|secret| !is_part_of_arn(secret, url.as_url().path()));
         secrets.retain(|secret| {
@@ -116,7 +118,9 @@ impl UrlField {
     }
 
     /// Returns a pattern for every query value. A runbook has none, so that readers can open it.
-    fn query_patterns(self, id: &MonitorId, spec: &MonitorSpec) -> Vec<Pattern> {
+    ///
+    /// Most values are ordinary text, such as a tool's name, so they match only within a query.
+    fn query_patterns(self, spec: &MonitorSpec) -> Vec<Pattern> {
         if self == Self::Runbook {
             return Vec::new();
         }
@@ -124,17 +128,15 @@ impl UrlField {
         let (_, query) = url.split_once('?').unwrap_or_default();
 
         let mut patterns = Vec::new();
-        for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+        for (index, pair) in query.split('&').enumerate() {
+            let (name, value) = pair.split_once('=').unwrap_or_default();
             if value.is_empty() || value == HIDDEN {
                 continue;
             }
-            patterns.push(Pattern::parameter(name, value));
+            let name = format!("{}{name}", if index == 0 { '?' } else { '&' });
+            patterns.push(Pattern::parameter(&name, value));
             // JSON escapes a backslash, which a query may contain.
-            patterns.push(Pattern::parameter(name, &value.replace('\\', r"\\")));
-            let is_name = is_versioned_name(value) || is_named(value, Some(id), spec);
-            if value.len() >= MIN_PASSPHRASE_LEN && !is_name {
-                patterns.push(Pattern::anywhere(value));
-            }
+            patterns.push(Pattern::parameter(&name, &value.replace('\\', r"\\")));
         }
         patterns
     }
@@ -145,16 +147,11 @@ fn is_recognisable(secret: &str) -> bool {
     Pattern::is_distinctive(secret) || secret.len() >= MIN_PASSPHRASE_LEN
 }
 
-/// Returns whether `text` is a part of the monitor's name, or the value of a label.
-fn is_named(text: &str, id: Option<&MonitorId>, spec: &MonitorSpec) -> bool {
-    let is_label = spec.labels.values().any(|value| value == text);
-    is_label || id.is_some_and(|id| id.as_str().contains(text))
-}
-
 /// Returns whether random-looking text is also the monitor's name or a label, as in
 /// `/payments-service-v2/mcp`. Hiding it would make the monitor unusable for readers.
 fn is_published(text: &str, id: Option<&MonitorId>, spec: &MonitorSpec) -> bool {
-    is_random(text) && is_named(text, id, spec)
+    let is_label = spec.labels.values().any(|value| value == text);
+    is_random(text) && (is_label || id.is_some_and(|id| id.as_str().contains(text)))
 }
 
 /// Returns whether a credential in `url` has been replaced with `(hidden)`.
@@ -191,8 +188,18 @@ impl UrlSecrets {
     #[must_use]
     pub fn for_readers(id: &MonitorId, spec: &MonitorSpec) -> Self {
         let fields = UrlField::ALL.into_iter();
-        let values = fields.flat_map(|field| field.query_patterns(id, spec));
-        Self::find(Some(id), spec, values.collect())
+        let values = Self(Vec::from_iter(
+            fields.flat_map(|field| field.query_patterns(spec)),
+        ));
+        if values.is_empty() {
+            return Self::of(id, spec);
+        }
+
+        // Hiding a part of an ordinary argument would change the call in a reader's export.
+        let mut shown = spec.clone();
+        shown.hide_call_secrets(|_| true);
+        let calls = serde_json::to_string(&shown.calls).unwrap_or_default();
+        Self::find(Some(id), spec, values.except(&[&calls]).0)
     }
 
     fn find(id: Option<&MonitorId>, spec: &MonitorSpec, mut patterns: Vec<Pattern>) -> Self {

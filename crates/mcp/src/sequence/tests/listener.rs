@@ -8,7 +8,7 @@ fn server(request: &Request, has_session: bool) -> Action {
     if name_of(&request) == "server/discover" {
         return Action::Head(404, &[]);
     }
-    let session = HeaderValue::from_static("s-1");
+    let session = http::HeaderValue::from_static("s-1");
     request.headers.insert("mcp-session-id", session);
     if name_of(&request) == "GET" {
         return Action::Open("");

@@ -4,36 +4,41 @@
 use crate::argument_secrets::{is_arn, is_credential_name};
 use crate::header::is_credential;
 
-/// The words before `key` or `token` in the name of an identifier.
-const IDENTIFIED: [&str; 15] = [
-    "cache",
-    "continuation",
-    "group",
-    "idempotency",
-    "issue",
-    "max",
-    "next",
-    "object",
-    "page",
-    "partition",
-    "primary",
-    "project",
-    "sort",
-    "space",
-    "ticket",
+/// Names that have a word such as `key` or `token`, but hold no credential. They are in lower case,
+/// without separators and without a plural's `s`.
+const ORDINARY_NAMES: [&str; 20] = [
+    "author",
+    "authmethod",
+    "authmode",
+    "authtype",
+    "cachekey",
+    "continuationtoken",
+    "groupkey",
+    "idempotencykey",
+    "issuekey",
+    "keyword",
+    "maxtoken",
+    "nextpagetoken",
+    "nexttoken",
+    "objectkey",
+    "pagetoken",
+    "partitionkey",
+    "projectkey",
+    "sortkey",
+    "spacekey",
+    "ticketkey",
 ];
 /// A longer run of letters is probably generated.
 const MAX_WORD_BYTES: usize = 14;
 
 /// Returns whether a query parameter's name suggests that its value is a credential. Unlike that of
-/// a tool argument, it may be any `key` or `token` that is not known to be an identifier.
+/// a tool argument, it only needs to contain a word such as `key` or `token`.
 pub(super) fn names_credential(name: &str) -> bool {
     let letters = name.chars().filter(char::is_ascii_alphabetic);
     let name = String::from_iter(letters).to_ascii_lowercase();
 
-    let endings = ["key", "token", "auth", "cookie"].into_iter();
-    let mut owners = endings.filter_map(|ending| name.strip_suffix(ending));
-    is_credential_name(&name) || owners.any(|owner| !IDENTIFIED.contains(&owner))
+    let is_ordinary = ORDINARY_NAMES.contains(&name.strip_suffix('s').unwrap_or(&name));
+    is_credential_name(&name) || name == "pass" || is_credential(&name) && !is_ordinary
 }
 
 /// Returns whether `text` is an ARN, or the segment that follows one in `path`, as in

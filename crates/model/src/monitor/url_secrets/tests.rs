@@ -80,6 +80,12 @@ fn shows_versioned_names_and_searches_but_nothing_that_could_be_a_key() {
         "/mcp?authorization=ada",
         "/mcp?exaApiKey=ada",
         "/mcp?pwd=ada",
+        "/mcp?pass=ada",
+        "/mcp?auth_code=ada",
+        "/mcp?api_key_v2=ada",
+        "/mcp?secret_value=ada",
+        "/mcp?project_token=ada",
+        &format!("/mcp?{KEY}=="),
         &format!("/mcp?{KEY}"),
         "/mcp?author=ada&key=ada",
         &format!("/mcp?author={KEY}"),
@@ -202,13 +208,30 @@ fn readers_see_no_query_value_and_no_credential_argument() {
     let mut shown = stored.clone();
     hide_url_secrets(&id(), &mut shown);
     assert_eq!(shown, fields(HIDDEN, HIDDEN, HIDDEN));
-    let echo = UrlSecrets::for_readers(&id(), &stored).hide("bad correct-horse-battery-staple");
-    assert_eq!(echo.as_deref(), Some("bad (hidden)"));
+    let echo =
+        UrlSecrets::for_readers(&id(), &stored).hide("no /mcp?s=correct-horse-battery-staple");
+    assert_eq!(echo.as_deref(), Some("no /mcp?s=(hidden)"));
 
     for mut edited in [shown, hidden(stored.clone())] {
         assert_eq!(keep_url_secrets(&id(), &mut edited, Some(&stored)), Ok(()));
         assert_eq!(edited, stored);
     }
+}
+
+#[test]
+fn an_ordinary_query_value_stays_readable_outside_the_query() {
+    let stored = spec(json!({
+        "url": "https://a.test/mcp?tools=get_code_context&env=prod&region=eu",
+        "runbook": "https://wiki.test/view?var-env=prod",
+        "calls": [{ "name": "get_code_context",
+            "arguments": { "q": "env=prod", "link": "https://b.test/?a=1&region=eu" } }],
+    }));
+    let secrets = UrlSecrets::for_readers(&id(), &stored);
+
+    let rest = json!([stored.calls, stored.runbook]).to_string();
+    assert_eq!(secrets.hide(&rest), None);
+    let url = secrets.hide(stored.url.as_url().as_str()).unwrap();
+    assert!(url.contains("?tools=(hidden)&env=(hidden)"), "{url}");
 }
 
 #[test]
