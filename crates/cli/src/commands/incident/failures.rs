@@ -44,7 +44,7 @@ fn paragraph(failure: &IncidentFailure) -> String {
         .body_note
         .iter()
         .map(|it| format!("({})", prose(it)));
-    let facts: [(&str, Vec<String>); 8] = [
+    let facts: [(&str, Vec<String>); 9] = [
         ("Error", vec![prose(failure.words())]),
         (
             "Request ID",
@@ -62,6 +62,15 @@ fn paragraph(failure: &IncidentFailure) -> String {
         ),
         ("Reproduce", vec![probe_command(&failure.monitor)]),
         ("Locally", vec![prose(&failure.command)]),
+        (
+            "",
+            Vec::from_iter(
+                failure
+                    .command
+                    .contains('$')
+                    .then(|| "First set its variables to the monitor's values.".to_owned()),
+            ),
+        ),
         ("Headers", headers.collect()),
         ("Body", body.chain(note).collect()),
     ];
