@@ -109,9 +109,18 @@ pub(crate) fn parse<T: serde::de::DeserializeOwned>(json: &serde_json::Value) ->
     T::deserialize(json).unwrap()
 }
 
-/// Returns a recorded status, with `fields` in place of its own.
-pub(crate) fn status_with(fields: &serde_json::Value) -> StatusDetail {
+/// Returns a recorded healthy status, without the parts that have their own sections in the output.
+pub(crate) fn plain_status() -> serde_json::Value {
     let mut status = response("monitors/docs/status");
+    for part in ["addresses", "tool_latency", "unwatched"] {
+        status.as_object_mut().unwrap().remove(part);
+    }
+    status
+}
+
+/// Returns the [`plain_status`], with `fields` in place of its own.
+pub(crate) fn status_with(fields: &serde_json::Value) -> StatusDetail {
+    let mut status = plain_status();
     for (name, value) in fields.as_object().unwrap() {
         status[name] = value.clone();
     }

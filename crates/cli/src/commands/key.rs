@@ -266,7 +266,7 @@ mod tests {
         let row: Vec<&str> = shown.lines().nth(1).unwrap().split_whitespace().collect();
         assert_eq!(
             row.join(" "),
-            "f580e3f10c18 grafana read,incidents - 2026-12-26T01:40:04.587Z - -"
+            "9e06117bebd2 grafana read,incidents - 2027-01-08T18:37:50.053Z - -"
         );
     }
 

@@ -401,7 +401,7 @@ mod tests {
     use crate::sample::{self, parse};
 
     fn docs() -> Value {
-        sample::response("monitors/docs/status")
+        sample::plain_status()
     }
 
     #[test]
@@ -412,19 +412,17 @@ mod tests {
         status["url"] = json!("https://mcp.example.com/mcp");
         status["load"]["thinned"] = json!({ "interval": "2m", "from": "1m" });
         let expected = "\
-docs  UP  since 2026-12-26T01:40:10Z
-2 independent witnesses reach it
+docs  UP  since 2027-01-08T18:37:52Z
+2 independent agents can reach the target
 url: https://mcp.example.com/mcp
 2 agents, 2 independent; an outage needs 2 of those to fail
 throttled: probed every 2m instead of every 1m to stay within 600 requests/min
 
-REGION  STATE    REASON                 SINCE                 P50    P95
-ap      no data  no agent can probe it  -                     17 ms  18 ms
-eu      ok       -                      2026-12-26T01:40:06Z  18 ms  26 ms
-us      ok       -                      2026-12-26T01:40:10Z  17 ms  27 ms
+REGION  STATE  REASON  SINCE                 P50    P95
+eu      ok     -       2027-01-08T18:37:50Z  30 ms  46 ms
+us      ok     -       2027-01-08T18:37:52Z  17 ms  65 ms
 
 AGENT  REGION  SERVER              INSTANCE  EDGE
-ap-1   ap      parallax-testbed 1  -
 eu-1   eu      parallax-testbed 1  -
 us-1   us      parallax-testbed 1  -
 ";
@@ -440,6 +438,7 @@ us-1   us      parallax-testbed 1  -
     fn does_not_claim_that_a_single_witness_cannot_page() {
         let mut status = docs();
         status["witnesses"]["independent"] = json!(1);
+        status["independent_agents"] = json!(1);
         let shown = render_details(&serde_json::from_value(status.clone()).unwrap());
         assert!(shown.contains("1 independent\n"), "{shown}");
     }
@@ -504,6 +503,7 @@ us-1   us      parallax-testbed 1  -
         assert_eq!(suspicion(&parse(&status)), "");
         status["suspected_since"] = json!("2026-01-01T00:00:01.25Z");
         status["suspected_by"] = json!({ "failing": 1, "independent": 5 });
+        status["independent_agents"] = json!(5);
         assert_eq!(verdict(&parse(&status)), "UP, failure suspected");
         let shown = suspicion(&parse(&status));
         assert!(

@@ -81,8 +81,8 @@ mod tests {
     use crate::sample::{self, parse};
 
     #[test]
-    fn status_from_a_released_coordinator_has_no_findings() {
-        let status = parse(&sample::response("monitors/docs/status"));
+    fn a_plain_status_has_no_findings() {
+        let status = parse(&sample::plain_status());
         assert_eq!([render(&status), note(&status)], ["", ""]);
     }
 
