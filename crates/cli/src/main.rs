@@ -76,7 +76,7 @@ enum Command {
     #[command(visible_alias = "routes")]
     Route(Box<commands::route::RouteArgs>),
     /// Add, list, upgrade or revoke agents
-    Agents(agents::AgentsArgs),
+    Agents(Box<agents::AgentsArgs>),
     /// Plan, list or end maintenance, which mutes alerts
     Maintenance(maintenance::MaintenanceArgs),
     /// Probe an MCP server, once or until it is healthy
@@ -282,7 +282,7 @@ fn run(command: Command, runtime: &tokio::runtime::Runtime) -> ExitCode {
         Command::Gate(args) => exit_with(runtime.block_on(commands::gate::run(*args))),
         Command::Ui(args) => exit_with(runtime.block_on(commands::ui::run(*args))),
         Command::Token(args) => finish(runtime.block_on(token::token(args))),
-        Command::Agents(args) => finish(runtime.block_on(agents::agents(args))),
+        Command::Agents(args) => finish(runtime.block_on(agents::agents(*args))),
         Command::Key(args) => finish(runtime.block_on(key::key(args))),
         Command::Audit(args) => finish(runtime.block_on(audit::audit(args))),
         Command::Backup(args) => match runtime.block_on(backup::backup(args)) {

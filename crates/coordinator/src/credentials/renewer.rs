@@ -271,13 +271,7 @@ impl Renewer {
                     TokenRequestResult::Failed
                 };
                 self.credentials.count(result);
-                let hidden =
-                    UrlSecrets::for_readers(&id, &managed.monitor.spec).hide(&refusal.detail);
-                let detail = hidden.as_deref().unwrap_or(&refusal.detail);
-                tracing::warn!(
-                    monitor = %id, reason = %refusal.reason, %detail,
-                    "failed to obtain an access token for the monitor"
-                );
+                log_refusal(&managed.monitor, &refusal);
                 if is_upstream_failure {
                     managed.renewal.handle_upstream_failure(refusal, at);
                 } else if may_pass {
@@ -343,4 +337,13 @@ impl Renewer {
             Duration::from_millis(pause).min(MAX_SLEEP)
         })
     }
+}
+
+fn log_refusal(monitor: &model::Monitor, refusal: &auth::Refusal) {
+    let hidden = UrlSecrets::for_readers(&monitor.id, &monitor.spec).hide(&refusal.detail);
+    let detail = hidden.as_deref().unwrap_or(&refusal.detail);
+    tracing::warn!(
+        monitor = %monitor.id, reason = %refusal.reason, %detail,
+        "failed to obtain an access token for the monitor"
+    );
 }
