@@ -62,6 +62,7 @@ class Server:
     error: int | None = None
     error_share: float = 1
     tool_fails: bool = False
+    tool_error: str = "The database is unavailable."
     # Decides by the client's address whether to reset its connection.
     resets: Callable[[str], bool] | None = None
     # Called with the client's address before each POST is answered.
@@ -138,7 +139,7 @@ class Server:
     def _call_tool(self) -> Json:
         if self.tool_fails:
             self.record_failure()
-            return {"content": [{"type": "text", "text": "The database is unavailable."}], "isError": True}
+            return {"content": [{"type": "text", "text": self.tool_error}], "isError": True}
         return {"content": [{"type": "text", "text": self.result}]}
 
 
