@@ -194,7 +194,9 @@ impl Visit {
         let all = self.state().monitors.status.summaries().url_secrets();
         let secrets = all.get(monitor).filter(|_| !self.has_scope(Scope::Write));
 
-        let hidden = secrets.and_then(|secrets| secrets.hide(&html));
+        // A query value is recognised by the `&` before its name, which the template has escaped.
+        let hidden = secrets.and_then(|secrets| secrets.hide(&html.replace("&#38;", "&#38;&")));
+        let hidden = hidden.map(|hidden| hidden.replace("&#38;&", "&#38;"));
         self.respond(hidden.unwrap_or(html))
     }
 
