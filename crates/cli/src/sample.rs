@@ -112,7 +112,7 @@ pub(crate) fn parse<T: serde::de::DeserializeOwned>(json: &serde_json::Value) ->
 /// Returns a recorded healthy status, without the parts that have their own sections in the output.
 pub(crate) fn plain_status() -> serde_json::Value {
     let mut status = response("monitors/docs/status");
-    for part in ["addresses", "tool_latency", "unwatched"] {
+    for part in ["addresses", "tool_latency", "unwatched", "warnings"] {
         status.as_object_mut().unwrap().remove(part);
     }
     status

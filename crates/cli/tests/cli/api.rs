@@ -180,6 +180,7 @@ fn json_output_keeps_fields_that_the_cli_does_not_know() {
     let mut monitor = released_response("monitors/docs");
     // A dry run that looks for lost secrets precedes the real request.
     monitor["dry_run"] = json!("unchanged");
+    monitor["warnings"] = json!([]);
     monitor["spec"]["added_later"] = json!(1);
     monitor["load"]["added_later"] = json!(1);
     let command = format!("apply --output json -f {}", file.display());
