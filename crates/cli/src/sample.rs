@@ -112,9 +112,10 @@ pub(crate) fn parse<T: serde::de::DeserializeOwned>(json: &serde_json::Value) ->
 /// Returns a recorded healthy status, without the parts that have their own sections in the output.
 pub(crate) fn plain_status() -> serde_json::Value {
     let mut status = response("monitors/docs/status");
-    for part in ["addresses", "tool_latency", "unwatched", "warnings"] {
+    for part in ["addresses", "tool_latency", "unwatched"] {
         status.as_object_mut().unwrap().remove(part);
     }
+    status["warnings"] = serde_json::json!([]);
     status
 }
 
