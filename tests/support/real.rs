@@ -49,7 +49,7 @@ impl RealServer {
     /// replaces `{port}` in `args`.
     ///
     /// # Panics
-    /// If the server does not listen within 30 s.
+    /// If the server does not listen within 3 minutes.
     #[must_use]
     pub fn start(command: Command, args: &[&str]) -> Self {
         Self::start_at(free_address(), command, args)
@@ -58,7 +58,7 @@ impl RealServer {
     /// Like [`Self::start`], but on a given address, for tests that need the address beforehand.
     ///
     /// # Panics
-    /// If the server does not listen within 30 s.
+    /// If the server does not listen within 3 minutes.
     #[must_use]
     pub fn start_at(address: SocketAddr, mut command: Command, args: &[&str]) -> Self {
         let port = address.port().to_string();
@@ -70,7 +70,8 @@ impl RealServer {
             .stderr(Stdio::null())
             .spawn()
             .expect("cannot start the server");
-        for _ in 0..600 {
+        // Python needs seconds of CPU time for its imports, and shares the cores with other tests.
+        for _ in 0..3600 {
             if TcpStream::connect_timeout(&address, Duration::from_millis(100)).is_ok() {
                 return Self { child, address };
             }

@@ -235,8 +235,11 @@ async fn terminal_progress_updates_one_line() {
     assert!(output.status.success(), "{output:?}");
     let text = out(&output);
     assert_eq!(text.matches("\r\x1b[K").count(), 4, "{text:?}");
+    // The elapsed seconds depend on the machine's load.
+    let last = text.split("ok (probe 3, ").nth(1).unwrap_or_default();
+    let rest = last.trim_start_matches(|c: char| c.is_ascii_digit());
     assert!(
-        text.contains("ok (probe 3, 0 s of 60 s, 3 of 3 healthy in a row)"),
+        rest.starts_with(" s of 60 s, 3 of 3 healthy in a row)"),
         "{text:?}"
     );
     assert!(
