@@ -89,6 +89,7 @@ pub(crate) fn outcome(
     attach_lifetime(&mut record, report);
     let is_limited = report.outcome.reason() == Some(model::Reason::RateLimited);
     record.states_quota = is_limited.then_some(readings.is_own_limit);
+    record.is_browser_challenge = readings.is_browser_challenge.then_some(true);
     attach_failing_part(&mut record, report);
     attach_detail(&mut record, report, readings, trace.is_some());
     v1::Record {

@@ -143,6 +143,8 @@ pub struct Access {
     pub is_disallowed: bool,
     /// Whether every probe gets a 429 that states no quota and no delay.
     pub is_total_limit: bool,
+    /// Whether every agent gets a browser challenge, which no MCP client can pass.
+    pub is_total_challenge: bool,
     /// Whether the monitor has set `page_on_refusal`. The label of that name has the same effect.
     pub pages_on_refusal: bool,
     /// How the refusal compares with the earlier answers.
@@ -163,7 +165,7 @@ pub enum Answer {
     UsualChallenge,
     /// Some probes get that challenge, and the others fail.
     Unsteady,
-    /// The server gave that challenge, and now has no address that agents may reach.
+    /// The server gave that challenge, and now has no address that agents may reach, or admits only browsers.
     Unreachable,
 }
 
@@ -180,7 +182,8 @@ pub enum Lockout {
     AfterDeploy,
     /// The same since the rotation of a secret, which is meant to have that effect.
     AfterRotation,
-    /// The server needed no credential, and now refuses callers without singling one out.
+    /// The server needed no credential, and now refuses callers without singling one out. A browser
+    /// challenge for everybody counts also with a credential.
     RefusesAll,
     /// The server's name leads only to addresses that clients outside its network cannot use.
     BlockedAddress,
@@ -194,7 +197,9 @@ impl Access {
         }
         if assessment.error == Some(Reason::DnsBlockedAddr) {
             return Some(Lockout::BlockedAddress);
-        } else if self.is_total_limit && self.credential == Credential::Absent {
+        } else if self.is_total_challenge
+            || self.is_total_limit && self.credential == Credential::Absent
+        {
             return Some(Lockout::RefusesAll);
         } else if matches!(self.credential, Credential::IssuerDown { .. }) {
             return (is_serving(assessment.verdict) || is_refusal(assessment.verdict))

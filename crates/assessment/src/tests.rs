@@ -13,6 +13,7 @@ fn refused(reason: &str, credential: Credential, is_near_rotation: bool) -> Asse
         is_near_deploy: true,
         is_near_rotation,
         is_total_limit: false,
+        is_total_challenge: false,
         pages_on_refusal: false,
         is_disallowed: false,
         answer: Answer::Other,

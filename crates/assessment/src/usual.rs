@@ -1,5 +1,6 @@
 //! Compares a refusal with what the server usually says to its monitor.
 
+use model::Reason;
 use model::verdict::Verdict;
 use verdict::Transition;
 use verdict::internal::{Explanations, RuleId, is_refusal as is_refusal_reason};
@@ -32,10 +33,11 @@ pub fn access(
     let success = past.iter().position(shows_success);
     let has_worked = shows_success(current) || success.is_some() && !is_unproven;
     let unserved = &past[..success.unwrap_or(past.len())];
+    let is_total_challenge = challenges_everybody(current) && !predates_upgrade(past);
     let answer = if !needs_history(current) {
         Answer::Other
     } else if !has_worked {
-        answer(current, unserved, &credential)
+        answer(current, unserved, &credential, is_total_challenge)
     } else if is_return(unserved, false) {
         Answer::Usual
     } else {
@@ -49,8 +51,29 @@ pub fn access(
         pages_on_refusal: false,
         is_disallowed: false,
         is_total_limit: RuleId::TotalLimit.decided(&current.evidence),
+        is_total_challenge,
         answer,
     }
+}
+
+fn challenges_everybody(transition: &Transition) -> bool {
+    Explanations::read(&transition.evidence).is_total_challenge == Some(true)
+}
+
+/// Returns whether the present refusal by a firewall began under a release that only warned about it.
+/// An upgrade must not page by itself. `past` is newest first.
+fn predates_upgrade(past: &[Transition]) -> bool {
+    let is_firewall = |transition: &&Transition| {
+        transition.verdict == Verdict::AuthWalled
+            && transition.reason.as_deref() == Some(Reason::WafChallenge.as_str())
+    };
+    past.iter()
+        .filter(|transition| !matches!(transition.verdict, Verdict::Unknown | Verdict::Maintenance))
+        .take_while(is_firewall)
+        .any(|transition| {
+            let explanations = Explanations::read(&transition.evidence);
+            explanations.is_total_challenge.is_none()
+        })
 }
 
 fn is_failure(transition: &Transition) -> bool {
@@ -112,7 +135,12 @@ fn is_return(unserved: &[Transition], is_new: bool) -> bool {
     has_returned
 }
 
-fn answer(current: &Transition, past: &[Transition], credential: &Credential) -> Answer {
+fn answer(
+    current: &Transition,
+    past: &[Transition],
+    credential: &Credential,
+    is_total_challenge: bool,
+) -> Answer {
     let is_challenge = |transition: &Transition| {
         let reason = transition
             .reason
@@ -120,6 +148,16 @@ fn answer(current: &Transition, past: &[Transition], credential: &Credential) ->
             .and_then(|code| code.parse().ok());
         *credential == Credential::Absent && reason.is_some_and(is_challenge)
     };
+    let was_locked_out = past
+        .iter()
+        .skip_while(|transition| !challenges_everybody(transition))
+        .any(is_challenge);
+    if was_locked_out && is_total_challenge {
+        return Answer::Unreachable;
+    } else if was_locked_out && is_challenge(current) && !is_failure(current) {
+        return Answer::UsualChallenge;
+    }
+
     let Some(failure) = past.iter().position(is_failure) else {
         return if is_challenge(current) {
             Answer::FirstChallenge

@@ -9,7 +9,7 @@ mod signatures;
 mod wording;
 
 use http::StatusCode;
-use model::internal::{QUOTA_MARK, is_aimed_at_caller, response, states_quota};
+use model::internal::{QUOTA_MARK, asks_for_browser, is_aimed_at_caller, response, states_quota};
 use model::{CheckId, Reason, Step};
 use regex::bytes::{Regex, RegexBuilder};
 use url::Url;
@@ -101,7 +101,7 @@ fn own_block(reply: &Reply, body: &[u8], url: &Url) -> Option<Fault> {
     };
     let reason = if forbidden(reply) != Reason::Forbidden {
         return None;
-    } else if is_aimed_at_caller(&text) || text.is_empty() && page.contains("<script") {
+    } else if is_aimed_at_caller(&text) || is_only_script(&page, &text) {
         Reason::WafChallenge
     } else {
         reply
@@ -116,6 +116,18 @@ fn own_block(reply: &Reply, body: &[u8], url: &Url) -> Option<Fault> {
         CheckId::HttpStatus,
         describe(reply, reply.rpc_error()),
     ))
+}
+
+/// Returns whether a page, whose visible `text` is given, shows nothing until a script has run.
+fn is_only_script(page: &str, text: &str) -> bool {
+    text.is_empty() && page.contains("<script")
+}
+
+/// Returns whether a firewall's response is a test that only a browser can pass, and not a block.
+pub(crate) fn is_browser_challenge(head: &Head, body: &[u8]) -> bool {
+    let page = String::from_utf8_lossy(body);
+    let text = visible_text(&page);
+    is_waf_challenge(head) || asks_for_browser(&text) || is_only_script(&page, &text)
 }
 
 /// Returns whether a response is a 429 that shows this client's quota in another way than by a delay.

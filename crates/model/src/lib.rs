@@ -117,7 +117,7 @@ pub mod internal {
     pub use crate::monitor::usage::{Usage, affects_result};
     pub use crate::monitor::validation::MAX_CALLS;
     pub use crate::os_error::without_error_number;
-    pub use crate::refusal::{QUOTA_MARK, is_aimed_at_caller, states_quota};
+    pub use crate::refusal::{QUOTA_MARK, asks_for_browser, is_aimed_at_caller, states_quota};
     pub use crate::round_trip::round_trip_us;
     pub use crate::setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
     pub use crate::tool_choice::{ToolChoice, slow_call};

@@ -205,6 +205,7 @@ fn finish(
     mut secrets: Vec<String>,
     sent: impl FnOnce() -> Sent,
 ) -> Surveyed {
+    readings.is_browser_challenge = raw.is_some_and(|raw| raw.is_browser_challenge);
     let report = &mut survey.report;
     if let Some(listing) = &mut survey.listing {
         redact::listing(listing, &secrets);

@@ -84,6 +84,7 @@ mod tests {
     fn of_body(body: impl Into<Vec<u8>>) -> Captured {
         let raw = RawResponse {
             is_own_limit: false,
+            is_browser_challenge: false,
             headers: HeaderMap::new(),
             rpc_code: None,
             body: Some(body.into()),

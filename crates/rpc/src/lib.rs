@@ -4,6 +4,7 @@
 //! This is the only interface between agent and coordinator. Fields may be added but never changed
 //! or removed. A test enforces this by comparing `proto/` with the committed descriptor set.
 
+mod challenge;
 pub mod convert;
 mod failing_part;
 mod lifetime;
@@ -20,6 +21,7 @@ pub use response::mask_secrets;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::challenge::is_browser_challenge;
     pub use crate::failing_part::{attach_failing_part, issuer_host, working_era};
     pub use crate::lifetime::{attach_lifetime, lifetime_of};
     pub use crate::probe_spec::{decode_probe, encode_probe, unknown_options};

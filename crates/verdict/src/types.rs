@@ -110,6 +110,8 @@ pub struct Seen {
     pub confirms: Option<bool>,
     /// The pause that the target requested.
     pub retry_after: Option<Ms>,
+    /// Whether a firewall refused the probe with a test that only a browser can pass.
+    pub is_browser_challenge: bool,
     /// The edge that responded: a resolved address, or a name taken from the response.
     pub edge: Option<String>,
     /// The server instance that responded, if the response identifies it.
@@ -128,6 +130,7 @@ impl Default for Seen {
             tool: None,
             confirms: None,
             retry_after: None,
+            is_browser_challenge: false,
             edge: None,
             instance: None,
             server: None,

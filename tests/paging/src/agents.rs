@@ -24,6 +24,10 @@ pub(crate) const INCONCLUSIVE: Outcome = Outcome::Inconclusive {
     reason: Reason::ProberInternal,
 };
 
+/// A firewall asks every client for a browser, with the status that AWS WAF uses. The oracle takes it
+/// for a lockout, so it needs two agents.
+pub(crate) const BROWSER_CHALLENGE: Target = Target::LockedOut(202);
+
 /// An outcome, and the pause that the target asked for.
 type Reply = (Outcome, Option<Ms>);
 
@@ -99,6 +103,7 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
             },
             None,
         ),
+        BROWSER_CHALLENGE => failed(Step::Initialize, Phase::Wait, Reason::WafChallenge),
         Target::LockedOut(status) => LOCKED_OUT[&status].clone(),
         Target::Reworded => degraded(CheckId::ContractBaseline),
         Target::LegacyBroken => degraded(CheckId::EraAnswered),
@@ -128,6 +133,7 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         tool: is_tool_failure.then(|| TOOL.to_owned()),
         confirms,
         retry_after,
+        is_browser_challenge: target == BROWSER_CHALLENGE,
         ..Seen::default()
     }
 }

@@ -1,6 +1,7 @@
 //! A sample of seeded histories, the limits on noise, and histories that once broke a promise.
 
 mod blocked;
+mod browser_challenges;
 mod disagreements;
 mod endings;
 mod episodes;

@@ -438,6 +438,7 @@ mod tests {
                 is_near_rotation: false,
                 is_disallowed: false,
                 is_total_limit: false,
+                is_total_challenge: false,
                 pages_on_refusal: false,
                 answer: Answer::Other,
             })

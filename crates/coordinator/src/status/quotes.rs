@@ -8,7 +8,8 @@ use http::StatusCode;
 use model::internal::response::Captured;
 use model::{CheckId, Class, Outcome, Reason, Report};
 use rpc::internal::{
-    attach_response, convert, finding_of, omit_quotes, response_of, states_quota, v1,
+    attach_response, convert, finding_of, is_browser_challenge, omit_quotes, response_of,
+    states_quota, v1,
 };
 
 use super::legacy::quoted_response;
@@ -64,6 +65,9 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
     let response = response_of(record).unwrap_or_else(|| quoted_response(finding_of(record)));
     if states_quota(record) {
         record.states_quota = Some(true);
+    }
+    if is_browser_challenge(record) {
+        record.is_browser_challenge = Some(true);
     }
 
     let check = record.failing_check.as_ref();

@@ -11,6 +11,7 @@ fn access(credential: Credential, is_near_deploy: bool) -> Access {
         is_disallowed: false,
         is_near_rotation: false,
         is_total_limit: false,
+        is_total_challenge: false,
         answer: Answer::Other,
     }
 }

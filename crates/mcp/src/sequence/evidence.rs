@@ -47,6 +47,8 @@ pub struct RawResponse {
     pub body: Option<Vec<u8>>,
     /// Whether it is a 429 that shows this client's quota in another way than by a delay.
     pub is_own_limit: bool,
+    /// Whether it asks for a browser. This means something only if a firewall has refused the probe.
+    pub is_browser_challenge: bool,
 }
 
 impl std::fmt::Debug for RawResponse {
@@ -78,6 +80,8 @@ impl RawResponse {
             rpc_code,
             body,
             is_own_limit: head.is_some_and(|head| crate::classify::is_own_limit(head, received)),
+            is_browser_challenge: head
+                .is_some_and(|head| crate::classify::is_browser_challenge(head, received)),
         })
     }
 }

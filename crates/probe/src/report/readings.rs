@@ -25,6 +25,8 @@ pub struct Readings {
     pub browser: Option<BrowserSupport>,
     /// Whether a 429 failed the probe, and shows in another way than by a delay that it applies only to this client.
     pub is_own_limit: bool,
+    /// Whether the failing response asks for a browser. It applies only to the reason `waf_challenge`.
+    pub is_browser_challenge: bool,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
     /// The addresses that the probe resolved and tried.

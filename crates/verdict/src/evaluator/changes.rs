@@ -123,6 +123,7 @@ impl Evaluator {
             alternative_rule.assign(&old_indices);
         }
         self.memory.block.reindex(&old_indices);
+        self.memory.browser_challenges.reindex(&old_indices);
         let before = self.witnesses.replace(panel);
         self.witnesses.expect_backlog(now + self.policy.ttl());
         self.mesh_report

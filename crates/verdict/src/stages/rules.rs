@@ -11,6 +11,7 @@ pub(crate) mod address;
 pub(crate) mod alternative;
 pub(crate) mod backstop;
 mod block;
+mod browser_challenge;
 pub(crate) mod degraded;
 pub(crate) mod disproof;
 pub(crate) mod episode;
@@ -99,6 +100,7 @@ pub(crate) struct Memory {
     pub(crate) outage: outage::Progress,
     pub(crate) unserved: backstop::Unserved,
     pub(crate) block: block::TotalBlock,
+    pub(crate) browser_challenges: browser_challenge::BrowserChallenges,
     pub(crate) lasting_limit: lasting_limit::LastingLimit,
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,

@@ -43,6 +43,8 @@ enum News {
     DisprovedOutage,
     /// A rate limit after an outage has lasted without a failure.
     LastingLimit,
+    /// A browser challenge has reached every agent.
+    TotalChallenge,
     /// The error or the regions have changed.
     Details,
 }
@@ -116,6 +118,7 @@ impl Transitions {
         let explanations = Explanations {
             ages: EpisodeAges::new(first_failure, recovery, now),
             is_lasting_limit: memory.lasting_limit.has_lasted(view, change.verdict),
+            is_total_challenge: memory.browser_challenges.is_total(view, proposal, tally),
             reached_by: memory.disproof.reached_by(change.verdict),
             follows_edit: memory.episode.follows_edit(&change),
             share,
@@ -153,6 +156,8 @@ impl Transitions {
             Some(News::DisprovedOutage)
         } else if memory.lasting_limit.is_due(view, proposal.verdict) {
             Some(News::LastingLimit)
+        } else if memory.browser_challenges.has_spread(view, proposal, tally) {
+            Some(News::TotalChallenge)
         } else {
             // This comes last, because it uses up an allowance.
             self.is_restated(view, proposal, tally)

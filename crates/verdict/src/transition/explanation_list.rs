@@ -8,11 +8,14 @@ use super::address_split::AddressSplit;
 use super::episode_times::EpisodeAges;
 use super::{Evidence, Share};
 
+const CHALLENGE: &str = "challenge";
 const EDITED: &str = "monitor:edited";
 const EPISODE: &str = "episode";
 const LASTING_LIMIT: &str = "limit:lasting";
 const REACHED_BY: &str = "reached_by";
 const SHARE: &str = "share";
+const TOTAL: &str = "total";
+const NOT_TOTAL: &str = "not_total";
 const FAILS_AT: &str = "fails_at";
 const WORKS_AT: &str = "works_at";
 
@@ -21,6 +24,9 @@ const WORKS_AT: &str = "works_at";
 pub struct Explanations {
     /// Whether a rate limit after an outage has lasted without a failure.
     pub is_lasting_limit: bool,
+    /// For a refusal by a firewall, whether several independent agents, and all that count, get a browser
+    /// challenge. Releases up to 0.10.0 do not record it.
+    pub is_total_challenge: Option<bool>,
     /// The agents whose late results show that the monitor's latest outage was a fault of only some
     /// places. Only one transition after that outage has them.
     pub reached_by: Vec<String>,
@@ -54,6 +60,7 @@ impl Explanations {
             match kind_and_value(entry) {
                 _ if entry == EDITED => read.follows_edit = true,
                 _ if entry == LASTING_LIMIT => read.is_lasting_limit = true,
+                Some((CHALLENGE, extent)) => read.is_total_challenge = Some(extent == TOTAL),
                 Some((REACHED_BY, agent)) => read.reached_by.push(agent.to_owned()),
                 Some((SHARE, code)) => read.share = Share::from_code(code),
                 Some((EPISODE, code)) => read.ages = Some(EpisodeAges::from_code(code)),
@@ -82,6 +89,9 @@ impl Explanations {
     pub(crate) fn write(self, evidence: &mut Evidence) {
         let mut entries = Vec::new();
         entries.extend(self.is_lasting_limit.then(|| LASTING_LIMIT.to_owned()));
+        if let Some(is_total) = self.is_total_challenge {
+            entries.push(entry(CHALLENGE, if is_total { TOTAL } else { NOT_TOTAL }));
+        }
         entries.extend(self.reached_by.iter().map(|agent| entry(REACHED_BY, agent)));
         entries.extend(self.follows_edit.then(|| EDITED.to_owned()));
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use model::Outcome;
 use model::internal::response;
 use rpc::internal::convert::{self, ConvertError};
-use rpc::internal::{NOT_CHECKED, states_quota, v1};
+use rpc::internal::{NOT_CHECKED, is_browser_challenge, states_quota, v1};
 use verdict::internal::{
     ProbeResult, StatedQuota, Timing, handle_result, has_era_fault, tool_with_wrong_results,
 };
@@ -317,6 +317,7 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         tool: (!record.failed_tool.is_empty()).then(|| record.failed_tool.clone()),
         confirms: (!record.confirmation_id.is_empty()).then_some(record.confirmed_calls),
         retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
+        is_browser_challenge: is_browser_challenge(record),
         ..Seen::default()
     }
 }

@@ -123,6 +123,25 @@ fn firewall_blocks_and_bot_challenges_stay_refusals() {
 }
 
 #[test]
+fn tells_a_browser_challenge_from_a_block() {
+    let html = ("content-type", "text/html");
+    for (status, header, body, is_challenge) in [
+        (429, ("x-vercel-mitigated", "challenge"), "", true),
+        (403, ("cf-mitigated", "challenge"), "<html>Your IP", true),
+        (403, html, "<html>Checking your browser", true),
+        (403, html, "<html><script>solve()</script>", true),
+        (403, html, "<html>Error 1020 Cloudflare", false),
+        (403, html, "<html>Not available in your country", false),
+        (403, html, "<html>Security check: your IP is banned", false),
+    ] {
+        let mut run = run(plan(), |_| raw(status, &[header], body));
+        assert_eq!(run.failure().1, Reason::WafChallenge, "{body}");
+        let response = crate::internal::take_failing_response(&mut run.findings).unwrap();
+        assert_eq!(response.is_browser_challenge, is_challenge, "{body}");
+    }
+}
+
+#[test]
 fn a_429_says_whether_it_states_a_quota() {
     for (header, body, has_quota) in [
         (("ratelimit-policy", "10;w=60"), "", true),

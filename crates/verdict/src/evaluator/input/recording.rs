@@ -72,6 +72,7 @@ impl Evaluator {
 
         let view = view!(self, mesh, now);
         self.memory.block.track(&view, index, seen, http_status);
+        self.memory.browser_challenges.track(index, seen);
         self.memory.lasting_limit.track(&view, index, seen);
         if let (Some(rule), None) = (&mut self.memory.alternative_rule, seen.confirms) {
             rule.record(index, seen, now);
