@@ -41,6 +41,17 @@ pub struct DnsFacts {
     pub private_address: Option<IpAddr>,
 }
 
+impl DnsFacts {
+    /// Returns whether the name has only IPv6 addresses, public or not.
+    pub(crate) fn lacks_ipv4(self) -> bool {
+        // Agents report a private IPv4 address in preference to a private IPv6 address.
+        !self.has_public_ipv4
+            && self
+                .private_address
+                .map_or(self.has_public_ipv6, |address| address.is_ipv6())
+    }
+}
+
 /// Whether an address works.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AddressState {

@@ -44,7 +44,7 @@ macro_rules! view {
                 .as_ref()
                 .map_or(&[], |findings| findings.list.about_paths()),
             addresses: &$evaluator.results.by_address,
-            dns: $evaluator.results.dns.as_deref(),
+            dns: &$evaluator.results.dns,
             hang_time: $evaluator.results.hang_time,
             witnesses: &$evaluator.witnesses,
             panel: &$evaluator.witnesses.panel,

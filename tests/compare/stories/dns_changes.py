@@ -3,11 +3,13 @@
 import itertools
 import json
 
-from agents import OTHER_TWO, THREE, TWO
+from agents import OTHER_TWO, THREE, TWO, Agent
 from scene import Message, Scene
+from steps import expect_pages, expect_silence
 from story import Faults, Story
 
 REMARK = "The host name now resolves to"
+DUAL_STACK = (Agent("quince", has_ipv6=True), Agent("tupelo", has_ipv6=True))
 
 
 def text_of(message: Message) -> str:
@@ -55,6 +57,23 @@ def loses_ipv4(scene: Scene) -> Faults:
         yield f"the alert does not name the lost record: {alert}"
 
 
+def loses_ipv4_unnoticed(scene: Scene) -> Faults:
+    scene.at(130)
+    scene.mark_fault()
+    scene.host.set_records(lambda: scene.host.ipv6)
+
+    warnings = scene.wait(scene.warnings, 240)
+    if not any("A record" in text_of(warning) for warning in warnings):
+        yield "no warning names the lost record"
+    yield from expect_pages(scene, 0)
+
+
+def loses_ipv6(scene: Scene) -> Faults:
+    scene.at(130)
+    scene.host.set_records(lambda: scene.host.ipv4)
+    yield from expect_silence(scene)
+
+
 STORIES = [
     Story(
         "lapsed",
@@ -82,6 +101,20 @@ STORIES = [
         "The A record is deleted, and one of three agents has IPv6. The alert names the record.",
         loses_ipv4,
         THREE,
+        ipv6_addresses=1,
+    ),
+    Story(
+        "a-deleted-dual",
+        "The A record is deleted, and both agents have IPv6. A warning names the record.",
+        loses_ipv4_unnoticed,
+        DUAL_STACK,
+        ipv6_addresses=1,
+    ),
+    Story(
+        "aaaa-deleted-dual",
+        "The AAAA record is deleted, and both agents have IPv4. Nothing is sent.",
+        loses_ipv6,
+        DUAL_STACK,
         ipv6_addresses=1,
     ),
 ]

@@ -8,10 +8,11 @@ use model::internal::{ErrorResult, Widget, WidgetReport, WidgetState};
 use model::verdict::Verdict;
 use model::{CheckId, Outcome, Reason};
 use verdict::Seen;
-use verdict::internal::{AddressReport, Attempt, AttemptKind, Timing};
+use verdict::internal::{AddressReport, Attempt, AttemptKind, DnsFacts, Timing};
 
 use crate::agents::TOOL;
 use crate::history::Flaw;
+use crate::hosts::Breakage;
 use crate::truth::Monitor;
 use crate::{Ms, SECOND, START};
 
@@ -31,6 +32,21 @@ const OTHER_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
 pub(crate) struct Measurements {
     pub(crate) timing: Timing,
     pub(crate) addresses: AddressReport,
+}
+
+/// Returns only what a successful probe shows about the name's addresses.
+pub(crate) fn resolve(seen: &Seen, breakage: Option<Breakage>) -> Measurements {
+    let mut measurements = Measurements::default();
+    if seen.outcome == Outcome::Ok {
+        let has_ipv4 = breakage != Some(Breakage::Ipv4Gone);
+        measurements.addresses.address = has_ipv4.then_some(WORKING_ADDRESS);
+        measurements.addresses.dns = Some(DnsFacts {
+            has_public_ipv4: has_ipv4,
+            has_public_ipv6: true,
+            private_address: None,
+        });
+    }
+    measurements
 }
 
 /// Applies a flaw to a successful probe, and returns what its agent measures.

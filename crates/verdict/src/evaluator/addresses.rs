@@ -7,9 +7,11 @@ use model::verdict::Verdict;
 use model::{Class, Outcome, Reason};
 
 use super::Evaluator;
+use super::findings::finding_list;
 use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath};
 use crate::agent_set::AgentSet;
-use crate::stages::evidence::{Measure, Trend};
+use crate::finding::Symptom;
+use crate::stages::evidence::{DnsAnswers, Measure, Trend};
 use crate::{Mesh, Ms, Seen};
 
 /// What a result says about addresses.
@@ -35,7 +37,6 @@ pub(super) fn handle_addresses(
     let Some(index) = evaluator.witnesses.panel.find(agent) else {
         return;
     };
-    let results = &mut evaluator.results;
     let is_listed = report
         .attempts
         .iter()
@@ -46,19 +47,15 @@ pub(super) fn handle_addresses(
         error: seen.outcome.reason(),
         began: seen.began,
     });
-    if let Some(dns) = &mut results.dns {
-        dns.has_ipv4_worked |= report
-            .attempts
-            .iter()
-            .copied()
-            .chain(own)
-            .filter_map(about_address)
-            .any(|attempt| attempt.address.is_ipv4() && attempt.error.is_none());
-        if let Some(facts) = report.dns {
-            dns.record(agent, facts, seen.began);
-            evaluator.timer.healthy_until = 0;
-        }
+    let attempts = report.attempts.iter().copied().chain(own);
+    evaluator.results.dns.has_ipv4_worked |= attempts
+        .filter_map(about_address)
+        .any(|attempt| attempt.address.is_ipv4() && attempt.error.is_none());
+    if let Some(facts) = report.dns {
+        handle_dns(evaluator, agent, facts, seen.began);
     }
+
+    let results = &mut evaluator.results;
     let has_failed = matches!(seen.outcome, Outcome::Failed(_));
     let table = &mut results.by_address;
     // A healthy target with one address needs no table.
@@ -106,6 +103,22 @@ pub(super) fn handle_addresses(
     }
 }
 
+/// Records a DNS answer, unless it is one more ordinary answer for a name that has IPv4.
+fn handle_dns(evaluator: &mut Evaluator, agent: &str, facts: DnsFacts, began: Ms) {
+    let has_finding =
+        finding_list(evaluator).is_some_and(|list| list.get(Symptom::NoIpv4).is_some());
+    let dns = &mut evaluator.results.dns;
+    if !has_finding {
+        dns.release(began.saturating_sub(evaluator.policy.ttl()));
+    }
+    if has_finding || dns.is_required || facts.lacks_ipv4() || !dns.by_agent.is_empty() {
+        dns.record(agent, facts, began);
+    }
+    if dns.matter() {
+        evaluator.timer.healthy_until = 0;
+    }
+}
+
 /// Returns an attempt without an error that is not the address's, or `None` if it shows nothing.
 fn about_address(attempt: Attempt) -> Option<Attempt> {
     match attempt.error.map(|reason| reason.class()) {
@@ -121,8 +134,11 @@ fn about_address(attempt: Attempt) -> Option<Attempt> {
 /// Sets whether a client that the monitor requires needs public IPv4, and a name without other addresses.
 pub fn require_public_ipv4(evaluator: &mut Evaluator, is_required: bool) {
     let dns = &mut evaluator.results.dns;
-    if dns.is_some() != is_required {
-        *dns = is_required.then(Box::default);
+    if dns.is_required != is_required {
+        *dns = DnsAnswers {
+            is_required,
+            ..DnsAnswers::default()
+        };
         evaluator.timer.healthy_until = 0;
         evaluator.note_edit_in_findings();
     }

@@ -53,7 +53,7 @@ impl Baselines {
         Self {
             agents,
             latencies,
-            has_ipv4_worked: results.dns.as_ref().is_some_and(|dns| dns.has_ipv4_worked),
+            has_ipv4_worked: results.dns.has_ipv4_worked,
             addresses: results.addresses.clone(),
             findings: finding_list(evaluator)
                 .map(|list| Box::new(list.clone().with_times(&to_wall))),
@@ -102,9 +102,7 @@ impl Baselines {
                 .by_address
                 .restore(finding, &evaluator.witnesses.panel, now);
         }
-        if let Some(dns) = &mut results.dns {
-            dns.has_ipv4_worked |= self.has_ipv4_worked;
-        }
+        results.dns.has_ipv4_worked |= self.has_ipv4_worked;
         let flaps = self.flaps.into_iter().map(|(from, to, was_outage)| Flap {
             from: from_wall(from),
             to: from_wall(to),

@@ -302,7 +302,6 @@ pub fn handle_probe_edit(evaluator: &mut Evaluator) {
         evaluator.results.by_address = Default::default();
     }
     // The edit may name another host.
-    if let Some(dns) = &mut evaluator.results.dns {
-        **dns = Default::default();
-    }
+    evaluator.results.dns.by_agent.clear();
+    evaluator.results.dns.has_ipv4_worked = false;
 }

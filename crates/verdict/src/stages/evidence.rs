@@ -79,8 +79,7 @@ pub(crate) struct Results {
     /// The addresses of those paths, in the same order.
     pub(crate) addresses: Vec<AddressHistory>,
     pub(crate) by_address: Addresses,
-    /// `None` unless the monitor requires public IPv4.
-    pub(crate) dns: Option<Box<DnsAnswers>>,
+    pub(crate) dns: DnsAnswers,
     /// How long the latest probe that timed out took.
     pub(crate) hang_time: Ms,
 }

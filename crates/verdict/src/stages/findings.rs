@@ -46,7 +46,7 @@ impl Findings {
 
     /// Returns whether [`Self::update`] could start a finding.
     pub(crate) fn has_candidates(view: &View) -> bool {
-        view.dns.is_some()
+        view.dns.matter()
             || view.addresses.has_trouble()
             || view
                 .paths

@@ -47,7 +47,7 @@ pub(crate) struct View<'a> {
     pub(crate) server_versions: &'a ServerVersions,
     pub(crate) paths: &'a [Path],
     pub(crate) addresses: &'a Addresses,
-    pub(crate) dns: Option<&'a DnsAnswers>,
+    pub(crate) dns: &'a DnsAnswers,
     /// The findings about paths.
     pub(crate) findings: &'a [Finding],
     pub(crate) hang_time: Ms,

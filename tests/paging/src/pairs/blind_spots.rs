@@ -25,7 +25,6 @@ enum Told {
     OpenPage,
     /// An update of another monitor's alert, and a page this long after that monitor has recovered.
     PageAfterNeighbour(u64),
-    Nothing,
 }
 
 struct BlindSpot {
@@ -125,8 +124,8 @@ const BLIND_SPOTS: &[BlindSpot] = &[
     },
     BlindSpot {
         situation: "The same, and every agent has IPv6.",
-        reason: "Probes use the address that is left. `required_clients: [claude]` requires IPv4.",
-        told: Told::Nothing,
+        reason: "Probes use the address that is left, and a DNS answer must last for a minute.",
+        told: Told::Warning(3),
         covers: |pair| pair.is_total() && falls_back_to_ipv6(pair),
     },
     BlindSpot {
@@ -235,7 +234,6 @@ pub(super) fn check(
             }
             (true, 2)
         }
-        Told::Nothing => return Ok(row),
         Told::Page(minutes) | Told::LatePage(minutes) => (true, minutes),
         Told::Warning(minutes) | Told::Blame(minutes) => (false, minutes),
     };
@@ -276,7 +274,6 @@ pub fn blind_spots_table() -> String {
                 format!("An update, and a page {minutes} minutes after that monitor recovers")
             }
             Told::OpenPage => "The page on time, but no resolution until probes succeed".to_owned(),
-            Told::Nothing => "**Nothing**".to_owned(),
         };
         let _ = writeln!(table, "| {} | {} | {told} |", spot.situation, spot.reason);
     }

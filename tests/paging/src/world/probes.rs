@@ -105,7 +105,7 @@ impl World {
         let measurements = if self.truth.setup.is_measured {
             flaws::measure(&mut seen, self.truth.monitors[monitor].flaw, agent)
         } else {
-            Measurements::default()
+            flaws::resolve(&seen, self.truth.monitors[monitor].breakage)
         };
         let (prober, took) = (&mut self.probers[monitor][agent], seen.took);
         if ask.is_none() {

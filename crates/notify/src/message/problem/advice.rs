@@ -318,7 +318,7 @@ fn local_steps(reason: Option<Reason>, advice: Option<Advice>, place: &[Area]) -
 /// Returns the first step for a problem of the server's addresses.
 fn address_step(incident: &Incident) -> &'static str {
     match address_symptom(incident.reason.as_deref()) {
-        Some(Symptom::NoIpv4) => "Add an A record with a public address.",
+        Some(Symptom::NoIpv4) => "Add an A record. Claude needs one with a public address.",
         Some(Symptom::PrivateAddress) => "Remove the private address from public DNS.",
         _ => {
             "Check the server, load balancer and firewall behind each failing address, or correct its DNS record."

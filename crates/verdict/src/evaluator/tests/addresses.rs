@@ -292,6 +292,48 @@ fn claude_needs_public_ipv4_and_no_private_address_unless_all_are_private() {
 }
 
 #[test]
+fn any_name_warns_when_it_loses_ipv4_that_has_worked() {
+    let private = |address| DnsFacts {
+        has_public_ipv4: false,
+        has_public_ipv6: false,
+        private_address: Some(address),
+    };
+    let only_ipv6 = DnsFacts {
+        has_public_ipv4: false,
+        ..PUBLIC
+    };
+    let only_ipv4 = DnsFacts {
+        has_public_ipv6: false,
+        ..PUBLIC
+    };
+    for (address, usual, changed, agents, expected) in [
+        (A, PUBLIC, only_ipv6, 6, &[NoIpv4][..]),
+        (A, private(A), private(SIX), 6, &[NoIpv4]),
+        (A, PUBLIC, only_ipv6, 1, &[]),
+        (A, PUBLIC, only_ipv4, 6, &[]),
+        (SIX, only_ipv6, only_ipv6, 6, &[]),
+    ] {
+        let mut world = World::every(30 * SECOND, 6, |_, _| Behavior::Healthy);
+        world.addresses = Box::new(move |agent, seen| {
+            let is_changed = agent < agents && FAULT.contains(&seen.began);
+            AddressReport {
+                address: Some(if is_changed { SIX } else { address }),
+                dns: Some(if is_changed { changed } else { usual }),
+                ..AddressReport::default()
+            }
+        });
+        assert_eq!(symptoms(&mut world, FAULT.start + 3 * MINUTE), expected);
+        restart::restart_from_baselines(&mut world);
+        assert_eq!(symptoms(&mut world, FAULT.end), []);
+        assert_eq!(findings(&world).len(), expected.len());
+
+        assert_eq!(symptoms(&mut world, FAULT.end + 3 * MINUTE), []);
+        assert_eq!((findings(&world), world.pages()), (vec![], 0));
+        assert!(!world.evaluator.results.dns.matter());
+    }
+}
+
+#[test]
 fn a_move_to_a_dead_address_leaves_no_finding_after_its_rollback() {
     let answer = |_, now| {
         if (FAULT.start..13 * MINUTE).contains(&now) {

@@ -1,5 +1,6 @@
 //! The findings about a target's addresses. They name no region.
 
+use model::Reason;
 use model::internal::phrase;
 
 use super::{agents_of, may_start};
@@ -37,14 +38,31 @@ pub(super) fn next(view: &View, before: &FindingList) -> Vec<Finding> {
         &rest,
         before.get(Symptom::BadAddress),
     ));
-    if let Some(answers) = view.dns {
+    if view.dns.is_required {
         for symptom in [Symptom::NoIpv4, Symptom::PrivateAddress] {
-            findings.extend(of_dns(view, answers, symptom, before.get(symptom)));
+            findings.extend(of_dns(view, symptom, before.get(symptom)));
+        }
+    } else if view.dns.has_ipv4_worked {
+        let open = before.get(Symptom::NoIpv4);
+        // The verdict already names the lost record if an agent depends on it.
+        if open.is_some() || !misses_address(view) {
+            findings.extend(of_dns(view, Symptom::NoIpv4, open));
         }
     }
     findings.retain(|finding| may_start(view) || before.get(finding.symptom).is_some());
     findings.sort_by_key(|finding| finding.symptom);
     findings
+}
+
+/// Returns whether an agent that votes has found no address that it can use.
+fn misses_address(view: &View) -> bool {
+    let missing = view.set_of(|index| {
+        let vote = view.ballots.protocol_vote(index);
+        let reason = vote.observation.error().map(|(_, reason)| reason);
+        vote.is_fresh(view.policy.ttl(), view.now)
+            && matches!(reason, Some(Reason::DnsNoData | Reason::TcpUnreachable))
+    });
+    !missing.without(view.faulty()).is_empty()
 }
 
 /// Returns whether only the other family has worked since the `bad` addresses of one began to fail.
@@ -84,7 +102,7 @@ fn of_bad_addresses(
     let first = troubles().min_by_key(|trouble| trouble.since)?;
     let agents = troubles().fold(AgentSet::NONE, |set, trouble| set | trouble.failing());
     let is_critical = symptom == Symptom::Ipv4Broken && locks_clients_out(view, agents)
-        || view.dns.is_some() && before.is_some_and(|finding| finding.is_critical);
+        || view.dns.is_required && before.is_some_and(|finding| finding.is_critical);
     let addresses = Vec::from_iter(bad.iter().map(|entry| entry.address));
     let is_harmful = troubles().any(|trouble| trouble.has_failed_client);
     let is_same = |finding: &&Finding| {
@@ -135,17 +153,17 @@ fn locks_clients_out(view: &View, agents: AgentSet) -> bool {
     let is_quorum = agents.overlaps(voters)
         && view.panel.independent_in(agents & voters)
             >= view.quorum().min(view.panel.independent_in(voters));
+    let mut answers = view.dns.by_agent.values();
     is_quorum
-        && view.dns.is_some_and(|dns| {
-            dns.has_ipv4_worked
-                && dns
-                    .by_agent
-                    .values()
-                    .any(|answer| answer.facts.has_public_ipv4)
-        })
+        && view.dns.is_required
+        && view.dns.has_ipv4_worked
+        && answers.any(|answer| answer.facts.has_public_ipv4)
 }
 
-fn has_symptom(facts: DnsFacts, symptom: Symptom) -> bool {
+fn has_symptom(answers: &DnsAnswers, facts: DnsFacts, symptom: Symptom) -> bool {
+    if symptom == Symptom::NoIpv4 && answers.has_ipv4_worked {
+        return facts.lacks_ipv4();
+    }
     // Claude Code can use an entirely private name.
     match facts.private_address {
         Some(_) => {
@@ -155,12 +173,8 @@ fn has_symptom(facts: DnsFacts, symptom: Symptom) -> bool {
     }
 }
 
-fn of_dns(
-    view: &View,
-    answers: &DnsAnswers,
-    symptom: Symptom,
-    before: Option<&Finding>,
-) -> Option<Finding> {
+fn of_dns(view: &View, symptom: Symptom, before: Option<&Finding>) -> Option<Finding> {
+    let answers = view.dns;
     let answer = |index: usize| {
         answers
             .by_agent
@@ -168,8 +182,9 @@ fn of_dns(
             .filter(|answer| view.now < answer.latest + view.policy.ttl())
     };
     let answered = view.set_of(|index| answer(index).is_some());
-    let affected =
-        view.set_of(|index| answer(index).is_some_and(|answer| has_symptom(answer.facts, symptom)));
+    let affected = view.set_of(|index| {
+        answer(index).is_some_and(|answer| has_symptom(answers, answer.facts, symptom))
+    });
     let settled = view.set_of(|index| {
         answer(index).is_some_and(|answer| answer.latest >= answer.since + MIN_ANSWER_AGE)
     });
@@ -195,12 +210,21 @@ fn of_dns(
         .members_of(affected)
         .filter_map(|(index, _)| answer(index))
         .min_by_key(|answer| answer.since)?;
+    let private_address = if symptom == Symptom::PrivateAddress {
+        first.facts.private_address
+    } else {
+        None
+    };
     Some(Finding {
-        addresses: Vec::from_iter(first.facts.private_address),
-        summary: match first.facts.private_address {
+        addresses: Vec::from_iter(private_address),
+        summary: match private_address {
             Some(address) => format!(
                 "The host name also resolves to {address}, and Claude's connectors reject a name with any address that is not public"
             ),
+            None if answers.has_ipv4_worked => {
+                "The host name has lost its A record. Clients without IPv6, such as Claude's connectors, cannot reach it"
+                    .to_owned()
+            }
             None => "The host name has only IPv6 addresses, and Claude's connectors use only IPv4"
                 .to_owned(),
         },
