@@ -37,6 +37,9 @@ pub struct ChannelState {
     /// Earlier labels, with the Unix milliseconds at which their alert ended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ended: Vec<(Labels, u64)>,
+    /// Whether Alertmanager has not accepted the latest of those ends yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_unsent_end: bool,
     /// Hashes of the members and the message that a webhook has received, while its lists are cut.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) announced: BTreeSet<u64>,
@@ -72,6 +75,7 @@ impl ChannelState {
         if let Some((change, incident)) = event.incident() {
             self.is_open = change != Change::Resolved;
             self.is_critical = incident.severity == IncidentSeverity::Critical;
+            self.has_unsent_end = false;
             self.pages.accepted = self.pages.current;
             self.pages.held = BTreeSet::from_iter(self.is_open.then_some(self.pages.current));
         }

@@ -41,7 +41,7 @@ pub mod internal {
         pub use crate::convert::{
             ConvertError, id_from, phase, phase_from, reason, reason_from, step, step_from,
         };
-        pub use crate::outcome::{outcome_from, outcome_into};
+        pub use crate::outcome::{outcome_from, outcome_into, reason_of};
     }
 
     /// Converts between the released and the grown type of one message, which share an encoding.

@@ -1,6 +1,6 @@
 //! Writes and reads the outcome of a probe in its record.
 
-use model::{Failure, Outcome};
+use model::{Class, Failure, Outcome, Reason};
 
 use crate::convert::{ConvertError, phase, phase_from, reason, reason_from, step, step_from};
 use crate::internal::v1;
@@ -25,6 +25,38 @@ pub fn outcome_into(outcome: &Outcome, record: &mut v1::ProbeOutcome) {
         }
     };
     record.kind = kind.into();
+    let class = outcome.reason().map(|cause| wire_class(cause.class()));
+    record.reason_class = class.unwrap_or_default().into();
+}
+
+const fn wire_class(class: Class) -> v1::ReasonClass {
+    match class {
+        Class::Network => v1::ReasonClass::Network,
+        Class::Http => v1::ReasonClass::Http,
+        Class::Protocol => v1::ReasonClass::Protocol,
+        Class::Tool => v1::ReasonClass::Tool,
+        Class::Contract => v1::ReasonClass::Contract,
+        Class::Refused => v1::ReasonClass::Refused,
+        Class::Ours => v1::ReasonClass::Ours,
+    }
+}
+
+/// Returns the reason in a record. If only a later release knows that reason, returns a general one of
+/// the same class.
+///
+/// # Errors
+/// Fails if this version knows neither the reason nor its class.
+pub fn reason_of(record: &v1::ProbeOutcome) -> Result<Reason, ConvertError> {
+    reason_from(record.reason).or_else(|error| match record.reason_class() {
+        v1::ReasonClass::Network => Ok(Reason::TcpReset),
+        v1::ReasonClass::Http => Ok(Reason::HttpProtocol),
+        v1::ReasonClass::Protocol => Ok(Reason::McpSchemaViolation),
+        v1::ReasonClass::Tool => Ok(Reason::ToolError),
+        v1::ReasonClass::Contract => Ok(Reason::CheckViolated),
+        v1::ReasonClass::Refused => Ok(Reason::Forbidden),
+        v1::ReasonClass::Ours => Ok(Reason::ProberInternal),
+        v1::ReasonClass::Unspecified => Err(error),
+    })
 }
 
 /// Reads the outcome from `record`.
@@ -54,8 +86,8 @@ pub fn outcome_from(record: &v1::ProbeOutcome) -> Result<Outcome, ConvertError> 
             Ok(Outcome::of_failure(failure))
         }
         v1::OutcomeKind::Inconclusive => {
-            let cause = reason_from(record.reason)?;
-            if cause.class() != model::Class::Ours {
+            let cause = reason_of(record)?;
+            if cause.class() != Class::Ours {
                 return Err(ConvertError::new(
                     "reason",
                     format!("{cause} is not a valid reason for an inconclusive outcome"),
@@ -69,11 +101,38 @@ pub fn outcome_from(record: &v1::ProbeOutcome) -> Result<Outcome, ConvertError> 
 
 /// Returns why a probe failed. Agents of release 0.1.0 report a 503 with `Retry-After` as a rate
 /// limit, so the status takes precedence.
-fn failure_reason(record: &v1::ProbeOutcome) -> Result<model::Reason, ConvertError> {
-    let reason = reason_from(record.reason)?;
+fn failure_reason(record: &v1::ProbeOutcome) -> Result<Reason, ConvertError> {
+    let reason = reason_of(record)?;
     let status = record.detail.as_ref().map(|detail| detail.http_status);
-    if reason == model::Reason::RateLimited && status == Some(503) {
-        return Ok(model::Reason::Upstream5xx);
+    if reason == Reason::RateLimited && status == Some(503) {
+        return Ok(Reason::Upstream5xx);
     }
     Ok(reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Phase, Step};
+
+    use super::*;
+
+    #[test]
+    fn an_unknown_reason_is_read_as_its_class() {
+        for &reason in Reason::ALL {
+            let sent = Outcome::of_failure(Failure {
+                step: Step::Initialize,
+                phase: Phase::Wait,
+                reason,
+            });
+            let mut record = v1::ProbeOutcome::default();
+            outcome_into(&sent, &mut record);
+            record.reason = 9999;
+
+            let read = outcome_from(&record).unwrap();
+            assert_eq!(read.reason().map(Reason::class), Some(reason.class()));
+
+            record.reason_class = 0;
+            assert_eq!(outcome_from(&record).unwrap_err().field, "reason");
+        }
+    }
 }

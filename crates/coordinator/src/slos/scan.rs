@@ -160,7 +160,7 @@ impl ShardScan<'_> {
             {
                 // Grading has replaced the probe's own reason.
                 if let Outcome::Failed(_) = dated.probe.outcome
-                    && let Ok(reason) = convert::reason_from(outcome.reason)
+                    && let Ok(reason) = convert::reason_of(outcome)
                 {
                     self.failures.insert(key(*seq), (reason, dated));
                 } else {

@@ -24,8 +24,11 @@ use crate::state::{ChannelState, Labels};
 use crate::transport::{Post, TIMEOUT, Transport};
 
 const PATH: &str = "/api/v2/alerts";
-/// An alert ends by itself after this long, which allows for three missed resends.
-const LIFETIME_MS: u64 = 240_000;
+/// An open alert ends by itself this long after it was last sent. Alertmanager reports that as a
+/// resolution, so it must outlast a failure of the coordinator.
+const LIFETIME_MS: u64 = 24 * 3600 * 1000;
+/// The same for a test, which nothing else resolves.
+const TEST_LIFETIME_MS: u64 = 240_000;
 /// How long the other peers may take after one has accepted the alerts.
 const PEER_GRACE: Duration = Duration::from_secs(2);
 /// The number of earlier label sets whose end is resent.
@@ -114,7 +117,7 @@ pub(crate) fn body(
                 message,
                 &labels.into(),
                 start,
-                now_ms + LIFETIME_MS
+                now_ms + TEST_LIFETIME_MS
             )]))
         }
         Event::Digest { .. } | Event::Deploy { .. } | Event::Gate { .. } => {
@@ -143,6 +146,7 @@ fn choose_labels(incident: &Incident, state: &mut ChannelState, now_ms: u64) {
     let previous = std::mem::replace(&mut state.labels, labels);
     if !previous.is_empty() {
         state.ended.insert(0, (previous, now_ms));
+        state.has_unsent_end = true;
     }
 }
 
@@ -156,7 +160,7 @@ fn alerts(
 ) -> Value {
     state.ended.retain(|(labels, at_ms)| {
         let age = Duration::from_millis(now_ms.saturating_sub(*at_ms));
-        *labels != state.labels && age <= RESEND.after_resolution
+        *labels != state.labels && (state.has_unsent_end || age <= RESEND.after_resolution)
     });
     state.ended.truncate(MAX_ENDED);
     let ended = state.ended.iter().map(|(labels, at_ms)| (labels, *at_ms));

@@ -85,7 +85,8 @@ fn a_raise_keeps_the_labels_by_which_alertmanager_routes() {
 #[test]
 fn a_team_is_not_told_about_the_incident_that_its_monitor_has_left() {
     let route = json!({ "match": { "labels": { "team": "shop" } }, "channels": ["pagerduty"] });
-    let mut world = World::new(&["pagerduty"], &[route]);
+    let silent = json!({ "match": { "monitors": ["docs"] }, "channels": [] });
+    let mut world = World::new(&["pagerduty"], &[route, silent]);
     let id = world.open(CRITICAL, &["docs"]);
     world.change(id, |it, now| {
         let mut moved = member("shop", CRITICAL);
@@ -214,6 +215,34 @@ fn a_raise_is_a_new_alert_for_every_other_type() {
     assert_ne!(last[0]["labels"], first[0]["labels"]);
     assert_eq!(last[1]["labels"], first[0]["labels"]);
     assert_eq!(last[1]["endsAt"], json!(Time::from_unix_ms(world.now)));
+}
+
+#[test]
+fn an_alert_outlasts_a_stopped_coordinator() {
+    let mut world = World::new(&["alertmanager"], &[]);
+    world.open(CRITICAL, &["docs"]);
+    let next_day = Time::from_unix_ms(START + 24 * 3600 * 1000);
+    assert_eq!(world.services.received[0].1[0]["endsAt"], json!(next_day));
+}
+
+#[test]
+fn a_replaced_alert_ends_after_a_long_failure_of_alertmanager() {
+    let mut world = World::new(&["alertmanager"], &[]);
+    let id = world.open(CRITICAL, &["docs"]);
+    let first = world.services.received[0].1[0]["labels"].clone();
+
+    world.services.script.extend([Some(503); 1000]);
+    world.raise(id);
+    let replaced_at = world.now;
+    world.run(900);
+    world.services.script.clear();
+    world.services.received.clear();
+    world.run(300);
+
+    let ended = &world.services.received[0].1[1];
+    assert_eq!(ended["labels"], first);
+    let ends_at: Time = serde_json::from_value(ended["endsAt"].clone()).unwrap();
+    assert!((replaced_at..world.now).contains(&ends_at.unix_ms()));
 }
 
 #[test]
