@@ -18,7 +18,7 @@ routes:
 slos:
   shop: {labels: {team: shop}}
 ";
-const UNCOVERED: &str = "would notify nobody";
+const UNCOVERED: &str = "would match no route";
 
 pub(crate) async fn call_as(
     to: &Coordinator,

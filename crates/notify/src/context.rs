@@ -44,6 +44,9 @@ pub(crate) struct Context {
     /// The outages that recovered members now have in other incidents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) other_outages: Vec<OtherOutage>,
+    /// The monitors that the channel receives only because no route matched them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unmatched: Vec<String>,
     /// Why an incident that is still open ends for this channel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) channel_ending: Option<Ending>,

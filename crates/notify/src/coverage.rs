@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use resource::{IncidentKind, ResourceSet};
+use resource::{IncidentKind, ResourceSet, RouteMatch};
 
-use crate::outbox::routing::{has_kind, has_labels, incident_routes};
+use crate::outbox::routing::{has_kind, has_labels, incident_routes, silent_matchers};
 
 type Labels = BTreeMap<String, String>;
 
@@ -18,30 +18,39 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Returns the coverage by all channels.
+    /// Returns the coverage by all channels. It includes the monitors that have no alerts on purpose.
     #[must_use]
     pub fn new(resources: &ResourceSet) -> Self {
-        Self::by_channels(resources, |_| true)
+        let mut coverage = Self::by_channels(resources, |_| true);
+        for matcher in silent_matchers(resources) {
+            coverage.add(matcher);
+        }
+        coverage
     }
 
     /// Returns the coverage by the channels that `counts` selects, including escalations.
     pub fn by_channels(resources: &ResourceSet, counts: impl Fn(&str) -> bool) -> Self {
         let mut coverage = Self::default();
         for (_, route) in incident_routes(resources) {
-            let matcher = &route.matcher;
             let mut channels = route.channel_references().into_iter();
-            if !has_kind(matcher, IncidentKind::Availability) || !channels.any(|it| counts(it.1)) {
-                continue;
-            }
-            if matcher.monitors.is_empty() {
-                coverage.general.push(matcher.labels.clone());
-            }
-            for monitor in &matcher.monitors {
-                let named = coverage.named.entry(monitor.to_string()).or_default();
-                named.push(matcher.labels.clone());
+            if channels.any(|(_, channel)| counts(channel)) {
+                coverage.add(&route.matcher);
             }
         }
         coverage
+    }
+
+    fn add(&mut self, matcher: &RouteMatch) {
+        if !has_kind(matcher, IncidentKind::Availability) {
+            return;
+        }
+        if matcher.monitors.is_empty() {
+            self.general.push(matcher.labels.clone());
+        }
+        for monitor in &matcher.monitors {
+            let named = self.named.entry(monitor.to_string()).or_default();
+            named.push(matcher.labels.clone());
+        }
     }
 
     /// Returns whether an outage of the monitor reaches a channel.

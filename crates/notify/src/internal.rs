@@ -15,7 +15,7 @@ pub use crate::outbox::routing::{agent_warning_channels, has_labels, mesh_owners
 pub use crate::outbox::slowdowns::due_slowdowns;
 pub use crate::outbox::timing::Timing;
 pub use crate::readiness::{HeartbeatGate, Unready, Watched, is_working, unready};
-pub use crate::recipients::{Recipient, is_channel_used, recipients, team};
+pub use crate::recipients::{Recipient, is_channel_used, is_silenced, recipients, team};
 pub use crate::report::report;
 
 /// The number of the incident that reports that no incident can be stored.

@@ -8,6 +8,7 @@ use api_types::deliveries::{ChannelHealth, ChannelState};
 use resource::ResourceSet;
 
 use crate::coverage::Coverage;
+use crate::outbox::routing::fallback_channels;
 
 /// How long a problem must last to stop the heartbeat, in milliseconds. Agents take up to a minute
 /// to reconnect. With the time to notice a dead agent, it stays below 2 minutes.
@@ -48,7 +49,7 @@ pub enum Unready {
     NoAgents,
     /// Routes send outages, but not those of any monitor that can be judged.
     #[error(
-        "no outage could be delivered, because no route matches a monitor that has live agents; \
+        "no outage could be delivered, because no monitor with live agents is routed to a channel; \
          see `parallax route test MONITOR`"
     )]
     NoRoute,
@@ -87,7 +88,9 @@ pub fn unready(
 ) -> Option<Unready> {
     let working = channels.iter().filter(|it| is_working(it));
     let working: BTreeSet<&str> = working.map(|it| it.channel.as_str()).collect();
-    let routed = Coverage::new(resources);
+    let matched = Coverage::new(resources);
+    let routed = Coverage::by_channels(resources, |_| true);
+    let fallback = fallback_channels(resources);
     let delivered = Coverage::by_channels(resources, |name| working.contains(name));
     let mut problem = None;
     for monitor in monitors {
@@ -96,6 +99,11 @@ pub fn unready(
         } else if routed.is_empty() || delivered.covers(&monitor.name, &monitor.labels) {
             return None;
         } else if routed.covers(&monitor.name, &monitor.labels) {
+            problem = Some(Unready::NoChannel);
+        } else if !matched.covers(&monitor.name, &monitor.labels) && !fallback.is_empty() {
+            if fallback.iter().any(|name| working.contains(name.as_str())) {
+                return None;
+            }
             problem = Some(Unready::NoChannel);
         } else if problem != Some(Unready::NoChannel) {
             problem = Some(Unready::NoRoute);

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::Period;
 use resource::{IncidentKind, IncidentSeverity, ResourceSet, RouteSpec};
 
-use crate::outbox::routing::{has_kind, incident_routes, selects};
+use crate::outbox::routing::{
+    fallback_channels, has_kind, incident_routes, selects, silent_matchers,
+};
 
 /// A channel that one route notifies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +36,9 @@ pub fn recipients(
         if !has_kind(matcher, kind) || !selects(matcher, monitor, labels) {
             continue;
         }
+        if name.is_none() && is_silenced(resources, kind, monitor, labels) {
+            continue;
+        }
         let mut add = |channels: &[String], after| {
             found.extend(channels.iter().map(|channel| Recipient {
                 channel: channel.clone(),
@@ -48,6 +53,29 @@ pub fn recipients(
         }
     }
     found
+}
+
+/// Returns whether a route without channels matches a monitor's incidents of one kind.
+#[must_use]
+pub fn is_silenced(
+    resources: &ResourceSet,
+    kind: IncidentKind,
+    monitor: &str,
+    labels: &BTreeMap<String, String>,
+) -> bool {
+    silent_matchers(resources)
+        .any(|matcher| has_kind(matcher, kind) && selects(matcher, monitor, labels))
+}
+
+/// Returns the recipients of a critical failure that matches no route.
+pub(crate) fn fallback_recipients(resources: &ResourceSet) -> Vec<Recipient> {
+    let recipient = |channel| Recipient {
+        channel,
+        route: None,
+        min_severity: IncidentSeverity::Critical,
+        after: None,
+    };
+    Vec::from_iter(fallback_channels(resources).into_iter().map(recipient))
 }
 
 /// Returns the channels that a monitor's incidents of one kind reach at any severity, including

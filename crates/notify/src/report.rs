@@ -8,7 +8,7 @@ use resource::internal::Channel;
 use resource::{IncidentKind, IncidentSeverity, ResourceSet};
 
 use crate::readiness::is_usable;
-use crate::recipients::{Recipient, recipients};
+use crate::recipients::{Recipient, fallback_recipients, is_silenced, recipients};
 
 /// Returns the recipients of a monitor's outages and warnings. The summary names no channel, so
 /// any reader of the monitor may see it.
@@ -21,6 +21,11 @@ pub fn report(
     is_paused: bool,
 ) -> Recipients {
     let mut all = recipients(resources, IncidentKind::Availability, monitor, labels);
+    let is_routed = !all.is_empty();
+    let is_silenced = is_silenced(resources, IncidentKind::Availability, monitor, labels);
+    if !is_routed && !is_silenced {
+        all = fallback_recipients(resources);
+    }
     all.sort_by(|a, b| (a.after, &a.channel).cmp(&(b.after, &b.channel)));
     let at = |severity| {
         let matching = all.iter().filter(move |it| it.min_severity <= severity);
@@ -32,6 +37,13 @@ pub fn report(
     report.warning = at(IncidentSeverity::Warning);
     report.would_page = !is_paused && report.outage.iter().any(|it| is_usable(&it.state));
     let consequence = consequence(resources, &report.outage);
+    let consequence = if is_routed || report.outage.is_empty() && !is_silenced {
+        consequence
+    } else if is_silenced {
+        "would reach nobody, because its route has no channels".to_owned()
+    } else {
+        format!("matches no route, so it would go to the fallback channels. It {consequence}")
+    };
     report.summary = if is_paused {
         format!("{monitor} is paused, so it notifies nobody. Otherwise, an outage {consequence}.")
     } else {

@@ -118,7 +118,8 @@ fn base_or<'a>(base_url: Option<&'a str>, default: &'a str) -> &'a str {
 
 impl Service {
     /// Returns whether people read the messages, and not a program.
-    const fn is_for_people(self) -> bool {
+    #[must_use]
+    pub const fn is_for_people(self) -> bool {
         !matches!(self, Self::PagerDuty | Self::Webhook | Self::Alertmanager)
     }
 

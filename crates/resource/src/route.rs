@@ -25,7 +25,8 @@ pub struct RouteSpec {
     /// The conditions that an event must meet. Default: none, so every event matches.
     #[serde(default, rename = "match")]
     pub matcher: RouteMatch,
-    /// Names of the channels to notify, 1 to 32.
+    /// Names of the channels to notify, at most 32. A route with an empty list leaves the monitors that
+    /// it matches without alerts, unless another route matches them too.
     pub channels: Vec<String>,
     /// The types of events to send. Default: `[incident]`.
     #[serde(default = "default_events")]
@@ -158,6 +159,12 @@ impl RouteSpec {
         }
     }
 
+    /// Returns whether the route leaves monitors without alerts on purpose.
+    #[must_use]
+    pub const fn is_silent(&self) -> bool {
+        self.channels.is_empty()
+    }
+
     /// Returns every channel that the route names, with its JSON Pointer.
     #[must_use]
     pub fn channel_references(&self) -> Vec<(String, &String)> {
@@ -173,7 +180,12 @@ impl RouteSpec {
     pub fn problems(&self) -> Vec<FieldError> {
         let mut checks = Checks(label_problems("/match/labels", &self.matcher.labels));
         checks.distinct("/match/monitors", &self.matcher.monitors, MAX_MONITORS);
-        let mut lists = vec![("/channels", &self.channels)];
+        let mut lists = Vec::new();
+        if self.is_silent() {
+            self.check_silent(&mut checks);
+        } else {
+            lists.push(("/channels", &self.channels));
+        }
         let too_short = "is out of range; it must be between 1s and 24h";
         if let Some(escalate) = &self.escalate {
             lists.push(("/escalate/channels", &escalate.channels));
@@ -199,5 +211,16 @@ impl RouteSpec {
         let is_long_enough = self.repeat.interval().is_none_or(|time| time >= MIN_DELAY);
         checks.require(is_long_enough, "/repeat", too_short);
         checks.0
+    }
+
+    fn check_silent(&self, checks: &mut Checks) {
+        let matcher = &self.matcher;
+        let is_valid = !(matcher.monitors.is_empty() && matcher.labels.is_empty())
+            && matcher.min_severity == IncidentSeverity::Warning
+            && self.events == default_events()
+            && self.escalate.is_none();
+        let detail = "must name at least one channel; to leave monitors without alerts, match them by \
+                      `monitors` or `labels`, and omit `min_severity`, `events` and `escalate`";
+        checks.require(is_valid, "/channels", detail);
     }
 }

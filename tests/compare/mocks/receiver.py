@@ -22,5 +22,7 @@ class Receiver(Handler):
     def do_POST(self) -> None:
         body = self.read_json()
         self.deliveries.append(Delivery(time.monotonic(), self.path, body))
+        if self.path.endswith("-chat"):
+            return self.reply(200, "ok")
         # This is PagerDuty's reply. A webhook may send any.
-        self.reply(202, {"status": "success"})
+        return self.reply(202, {"status": "success"})

@@ -224,7 +224,7 @@ async fn editing_maintenance_changes_only_the_edited_field() {
 #[tokio::test]
 async fn a_route_change_first_names_the_monitors_that_would_send_no_alert() {
     let (coordinator, browser, _) = start().await;
-    let warning = "1 monitor would send no alert: shop.";
+    let warning = "1 monitor would match no route: shop.";
     let page = browser.page("/ui/routes/new?channel=docs").await;
     let asked = send(&browser, &page, &[("monitors", "docs")]).await;
     expect(&asked, 200, warning);

@@ -116,6 +116,15 @@ fn is_routed(truth: &Truth, monitor: usize, channel: Channel) -> bool {
         && (is_default || (has(Route::Everything) && channel == Channel::Chat) || is_teams)
 }
 
+/// Returns whether a channel gets a monitor's critical incidents because no route matches them.
+fn is_fallback(truth: &Truth, monitor: usize, channel: Channel) -> bool {
+    let is_matched = Channel::ALL
+        .into_iter()
+        .any(|other| is_routed(truth, monitor, other));
+    let has_chat = truth.destination(Channel::Chat).is_some();
+    !is_matched && truth.destination(channel).is_some() && (channel == Channel::Chat || !has_chat)
+}
+
 /// Returns whether an unacknowledged outage of a monitor escalates to a channel.
 fn is_escalated(truth: &Truth, monitor: usize, channel: Channel) -> bool {
     let has_route = truth.routes[truth.monitors[monitor].team as usize];

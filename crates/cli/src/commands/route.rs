@@ -145,8 +145,8 @@ pub(crate) fn uncovered_warning(monitors: &[String]) -> String {
         all => format!("monitors {named} and {} more", all - MAX_NAMED),
     };
     format!(
-        "warning: an outage of {subject} would notify nobody, because no route sends it to a \
-         channel; correct the labels, or add a route without `match`\n"
+        "warning: an outage of {subject} would match no route, and reach at most the fallback \
+         channels; correct the labels, or add a route without `match`\n"
     )
 }
 

@@ -1,7 +1,7 @@
 //! The stored form of resources. The store encrypts every entry of a named collection.
 
 use resource::internal::{OptionSet, Options};
-use resource::{Action, Effect, Kind, Resource, ResourceSet, Spec};
+use resource::{Action, Effect, Kind, Resource, ResourceSet, RouteEvent, Spec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
@@ -76,7 +76,12 @@ pub(crate) fn is_readable(kind: Kind, bytes: &[u8]) -> bool {
 
 /// Decodes a record without validating it, so that a stricter rule cannot prevent startup.
 fn decode(kind: Kind, name: &str, record: Record) -> Result<Resource<Spec>, String> {
-    let spec = Spec::decode(kind, record.spec);
+    let mut spec = Spec::decode(kind, record.spec);
+    if let Ok(Spec::Route(route)) = &mut spec
+        && route.is_silent()
+    {
+        route.events.insert(RouteEvent::Incident);
+    }
     Ok(Resource {
         name: name.to_owned(),
         generation: record.generation,
@@ -85,6 +90,16 @@ fn decode(kind: Kind, name: &str, record: Record) -> Result<Resource<Spec>, Stri
         source: record.source,
         spec: spec.map_err(|error| format!("{}: {}", error.pointer, error.detail))?,
     })
+}
+
+/// Returns the stored form of a spec. A route without channels is stored without events, because
+/// release 0.10.0 would otherwise take it for the end of the default route, and alert nobody.
+fn encode(spec: &Spec) -> Value {
+    let mut stored = spec.to_json_with_secrets();
+    if matches!(spec, Spec::Route(route) if route.is_silent()) {
+        stored["events"] = Value::Array(Vec::new());
+    }
+    stored
 }
 
 /// Stores the effects of a batch in one transaction.
@@ -107,7 +122,7 @@ pub(super) async fn save(
                 created_at_ms: resource.created_at_ms,
                 is_in_file: resource.is_in_file,
                 source: resource.source.clone(),
-                spec: resource.spec.to_json_with_secrets(),
+                spec: encode(&resource.spec),
                 options: Options::clone(&options.get(resource.spec.kind(), &resource.name)),
             }),
         };
@@ -116,4 +131,29 @@ pub(super) async fn save(
     }
     // A transaction without preconditions cannot conflict.
     store.commit(transaction).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_route_without_channels_is_stored_as_one_that_sends_no_incidents() {
+        let route = json!({ "match": { "monitors": ["staging"] }, "channels": [] });
+        let spec = Spec::decode(Kind::Route, route).unwrap();
+        assert_eq!(spec.problems(), []);
+
+        let record = Record {
+            generation: 1,
+            created_at_ms: 0,
+            is_in_file: false,
+            source: None,
+            spec: encode(&spec),
+            options: Options::default(),
+        };
+        assert_eq!(record.spec["events"], json!([]));
+        assert_eq!(decode(Kind::Route, "quiet", record).unwrap().spec, spec);
+    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api_types::recipients::NO_ROUTE_POINTER;
 use model::monitor::FieldError;
 use model::{Monitor, MonitorDefinition, MonitorId};
-use notify::internal::{Coverage, has_labels, is_channel_used, team};
+use notify::internal::{Coverage, has_labels, is_channel_used, is_silenced, team};
 use resource::{IncidentKind, Resource, ResourceSet, RouteEvent, RouteSpec, Spec};
 
 use crate::status::summaries::{Labels, Summaries};
@@ -14,14 +14,15 @@ use crate::status::summaries::{Labels, Summaries};
 /// Maximum number of monitors that a warning names.
 const MAX_NAMED: usize = 8;
 
-/// Returns the warning for a monitor whose outage reaches no channel. Without any channel, the user
+/// Returns the warning for a monitor whose outage matches no route. Without any channel, the user
 /// alerts in another way, and is not warned.
 pub(crate) fn for_monitor(resources: &ResourceSet, monitor: &Monitor) -> Option<FieldError> {
     let (kind, name) = (IncidentKind::Availability, monitor.id.as_str());
     let is_uncovered = !resources.channels.is_empty()
-        && team(resources, kind, name, &monitor.spec.labels).is_empty();
-    let detail = "an outage of this monitor would notify nobody, because no route sends it to a \
-                  channel; correct its labels, or add a route that matches it";
+        && team(resources, kind, name, &monitor.spec.labels).is_empty()
+        && !is_silenced(resources, kind, name, &monitor.spec.labels);
+    let detail = "an outage of this monitor would match no route, and reach at most the fallback \
+                  channels; correct its labels, or add a route that matches it";
     is_uncovered.then(|| FieldError::new(NO_ROUTE_POINTER, detail))
 }
 
@@ -68,7 +69,7 @@ impl Inventory {
         }
     }
 
-    /// Returns one warning about all monitors whose outages reach no channel.
+    /// Returns one warning about all monitors whose outages match no route.
     pub(crate) fn uncovered(&self, resources: &ResourceSet) -> Option<FieldError> {
         let coverage = Coverage::new(resources);
         if resources.channels.is_empty() || coverage.is_complete() {
@@ -86,7 +87,7 @@ impl Inventory {
             (_, more) => format!("monitors {} and {more} more", named.join(", ")),
         };
         let detail = format!(
-            "an outage of {subject} would notify nobody, because no route sends it to a channel; \
+            "an outage of {subject} would match no route, and reach at most the fallback channels; \
              correct the labels, or add a route without `match`"
         );
         Some(FieldError::new(NO_ROUTE_POINTER, detail))

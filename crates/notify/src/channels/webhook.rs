@@ -112,6 +112,9 @@ pub(crate) fn body(notification: &Notification, context: &Context, state: &Chann
             if !context.failures.is_empty() {
                 data["failures"] = json!(context.failures);
             }
+            if !context.unmatched.is_empty() {
+                data["no_route_matched"] = json!(context.unmatched);
+            }
             if state.pages.current != 0 {
                 data["alert_key"] = alert_key(incident, state.pages.current).into();
             }

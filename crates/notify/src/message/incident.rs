@@ -107,6 +107,10 @@ pub(super) fn describe_state(
         let explanation = "probes succeed again; the alert ends when the recovery has lasted";
         message.fact("Recovering", explanation);
     }
+    if !context.unmatched.is_empty() {
+        let monitors = list(&context.unmatched, MAX_NAMES);
+        message.fact("Routing", &*format!("no route matched {monitors}"));
+    }
     message.fact("Snooze", snooze(change, incident, context));
     message.fact("Note", latest_note(incident).as_deref());
 }

@@ -58,7 +58,7 @@ pub fn seen_in_full(
     incident: &Incident,
     channel: &str,
 ) -> Option<Incident> {
-    let routed = route_incident(resources, incident, None, |_| true);
+    let routed = route_incident(resources, incident, None, true, |_| true);
     let view = View::new(incident, routed.audiences.get(channel)?, 0);
     let seen = view.render(Change::Opened, false, 0);
     let alerting = |of: &Incident| {

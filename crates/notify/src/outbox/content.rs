@@ -77,6 +77,13 @@ impl Outbox {
         {
             context.facts.extend(live.context.facts_for(&incident));
         }
+        if let Some(live) = own
+            && change != Change::Resolved
+        {
+            let monitors = incident.monitors.iter();
+            let unmatched = monitors.filter(|name| live.unmatched.contains(*name));
+            context.unmatched = unmatched.cloned().collect();
+        }
         context.other_outages = self.other_outages(&incident);
         if change == Change::Resolved && !incident.is_resolved() {
             context.channel_ending = view.ending(was_critical);

@@ -35,6 +35,18 @@ pub(super) struct Tracked {
     reopened: u32,
     /// When the resolution was routed.
     pub(super) closed_at: Option<Ms>,
+    /// Whether members that match no route go to the fallback channels. It is `false` for an incident
+    /// that was open under release 0.10.0 or earlier, because an upgrade must not alert by itself.
+    has_fallback: bool,
+}
+
+impl Tracked {
+    fn with_fallback() -> Self {
+        Self {
+            has_fallback: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// The part of a tracked incident that is not stored.
@@ -47,6 +59,8 @@ pub(super) struct Live {
     timer: Option<Ms>,
     /// The channels that received every member when the incident was last evaluated.
     pub(super) whole: BTreeSet<String>,
+    /// The monitors that then went to the fallback channels.
+    pub(super) unmatched: BTreeSet<String>,
     /// When the incident was last resent to each channel that needs resends.
     pub(super) resent_at: BTreeMap<String, Ms>,
 }
@@ -130,7 +144,10 @@ impl Outbox {
         });
         let was_acknowledged =
             previous.is_some_and(|live| live.incident.state == IncidentState::Acknowledged);
-        let tracked = self.tracked.entry(id).or_default();
+        let tracked = self
+            .tracked
+            .entry(id)
+            .or_insert_with(Tracked::with_fallback);
         if was_acknowledged && incident.state == IncidentState::Open {
             tracked.raised_at = now;
             self.dirty.insert(Key::Incident(id));
@@ -147,6 +164,7 @@ impl Outbox {
         }
         if std::mem::replace(&mut tracked.reopened, incident.reopened) != incident.reopened {
             tracked.closed_at = None;
+            tracked.has_fallback = true;
             for thread in tracked.threads.values_mut() {
                 thread.is_settled = false;
             }
@@ -165,6 +183,7 @@ impl Outbox {
             entry_audiences: BTreeMap::new(),
             timer: None,
             whole: BTreeSet::new(),
+            unmatched: BTreeSet::new(),
             resent_at: BTreeMap::new(),
         });
         (live.incident, live.context) = (incident, context);
@@ -186,9 +205,17 @@ impl Outbox {
         let can_escalate =
             incident.state == IncidentState::Open && !incident.muted && hold.is_none();
         let waited = can_escalate.then(|| now.saturating_sub(tracked.raised_at));
-        let routed = route_incident(&self.resources, &incident, waited, |channel| {
-            self.thread(id, channel).is_some_and(|it| it.is_escalated)
-        });
+        let has_fallback = tracked.has_fallback;
+        let routed = route_incident(
+            &self.resources,
+            &incident,
+            waited,
+            has_fallback,
+            |channel| self.thread(id, channel).is_some_and(|it| it.is_escalated),
+        );
+        if let Some(live) = self.live.get_mut(&id) {
+            live.unmatched = routed.unmatched;
+        }
         let mut timer = routed
             .next_escalation
             .map(|after| tracked.raised_at + after)

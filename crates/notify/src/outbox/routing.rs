@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::Lenient;
 use api_types::incidents::{Incident, IncidentKind};
 use assessment::internal::WHOLE_MESH;
+use resource::internal::Channel;
 use resource::{
     ChannelType, IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec,
 };
@@ -34,6 +35,8 @@ pub(super) struct Routed {
     pub(super) audiences: BTreeMap<String, Audience>,
     /// The shortest delay among the escalations that are not due yet.
     pub(super) next_escalation: Option<Ms>,
+    /// The monitors that go to the [`fallback_channels`].
+    pub(super) unmatched: BTreeSet<String>,
 }
 
 impl Routed {
@@ -131,18 +134,42 @@ pub(super) fn pagers(resources: &ResourceSet) -> BTreeSet<String> {
     channels.filter(|it| it.1).map(|it| it.0).collect()
 }
 
-/// Returns the routes for incidents, with their names. If there is none, returns the default route,
+/// Returns the routes that send incidents, with their names. If there is none, returns the default route,
 /// which has no name.
 pub(crate) fn incident_routes(resources: &ResourceSet) -> Vec<(Option<&str>, Cow<'_, RouteSpec>)> {
     let routes = resources.routes.iter();
     let mut routes: Vec<_> = routes
         .filter(|(_, route)| route.spec.events.contains(&RouteEvent::Incident))
+        .filter(|(_, route)| !route.spec.is_silent())
         .map(|(name, route)| (Some(name.as_str()), Cow::Borrowed(&route.spec)))
         .collect();
     if routes.is_empty() {
         routes.push((None, Cow::Owned(default_route(resources))));
     }
     routes
+}
+
+/// Returns the conditions of the routes that leave monitors without alerts on purpose.
+pub(crate) fn silent_matchers(resources: &ResourceSet) -> impl Iterator<Item = &RouteMatch> {
+    let routes = resources.routes.values().map(|route| &route.spec);
+    routes
+        .filter(|route| route.is_silent())
+        .map(|route| &route.matcher)
+}
+
+/// Returns the channels for a critical failure that matches no route: those that people read, because
+/// the pagers belong to other teams, or else those of the default route.
+pub(crate) fn fallback_channels(resources: &ResourceSet) -> Vec<String> {
+    let channels = resources.channels.iter();
+    let for_people: Vec<String> = channels
+        .filter(|(_, channel)| Channel::from(&channel.spec).service().is_for_people())
+        .map(|(name, _)| name.clone())
+        .collect();
+    if for_people.is_empty() {
+        default_route(resources).channels
+    } else {
+        for_people
+    }
 }
 
 /// Returns the route that applies while no route sends incidents.
@@ -152,7 +179,10 @@ pub(crate) fn incident_routes(resources: &ResourceSet) -> Vec<(Option<&str>, Cow
 /// read.
 fn default_route(resources: &ResourceSet) -> RouteSpec {
     let routes = resources.routes.values();
-    let dedicated: BTreeSet<&String> = routes.flat_map(|route| &route.spec.channels).collect();
+    let dedicated: BTreeSet<&String> = routes
+        .filter(|route| !route.spec.events.contains(&RouteEvent::Incident))
+        .flat_map(|route| &route.spec.channels)
+        .collect();
     let select = |is_exempt: fn(ChannelType) -> bool| -> Vec<String> {
         let channels = resources.channels.iter();
         channels
@@ -171,18 +201,32 @@ fn default_route(resources: &ResourceSet) -> RouteSpec {
 /// Routes an incident.
 ///
 /// `unacknowledged_for` is `None` if the incident cannot escalate now. A channel for which
-/// `was_escalated` holds stays included, so that it learns how the incident ends.
+/// `was_escalated` holds stays included, so that it learns how the incident ends. If `has_fallback` is set,
+/// critical members that match no route go to the [`fallback_channels`].
 pub(super) fn route_incident(
     resources: &ResourceSet,
     incident: &Incident,
     unacknowledged_for: Option<Ms>,
+    has_fallback: bool,
     was_escalated: impl Fn(&str) -> bool,
 ) -> Routed {
     let mut routed = Routed::default();
+    let silenced: BTreeSet<usize> = silent_matchers(resources)
+        .filter_map(|matcher| matching_members(matcher, incident))
+        .flatten()
+        .collect();
+    let mut matched = silenced.clone();
     for (name, route) in incident_routes(resources) {
-        let Some(members) = matching_members(&route.matcher, incident) else {
+        let Some(mut members) = matching_members(&route.matcher, incident) else {
             continue;
         };
+        matched.extend(&members);
+        if name.is_none() && !silenced.is_empty() {
+            members.retain(|index| !silenced.contains(index));
+            if members.is_empty() {
+                continue;
+            }
+        }
         for channel in &route.channels {
             routed
                 .add(channel, &members, route.repeat)
@@ -203,6 +247,9 @@ pub(super) fn route_incident(
             }
         }
     }
+    if has_fallback {
+        route_unmatched(resources, incident, &matched, &mut routed);
+    }
     if incident.scope.as_deref() == Some(WHOLE_MESH) {
         let owners = mesh_owners(resources);
         routed
@@ -212,6 +259,27 @@ pub(super) fn route_incident(
         route_alarm(resources, incident, &mut routed);
     }
     routed
+}
+
+/// Sends the critical members whose indices are not in `matched` to the fallback channels.
+fn route_unmatched(
+    resources: &ResourceSet,
+    incident: &Incident,
+    matched: &BTreeSet<usize>,
+    routed: &mut Routed,
+) {
+    let mut members = Vec::new();
+    for (index, member) in incident.members.iter().enumerate() {
+        if severity(&member.severity) == IncidentSeverity::Critical && !matched.contains(&index) {
+            members.push(index);
+            routed.unmatched.insert(member.monitor.clone());
+        }
+    }
+    if !members.is_empty() {
+        for channel in fallback_channels(resources) {
+            routed.add(&channel, &members, Repeat::default());
+        }
+    }
 }
 
 /// Adds channels to a `mesh` incident if it means that Parallax cannot page, because the routes

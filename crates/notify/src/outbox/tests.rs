@@ -2,6 +2,7 @@
 
 mod alarms;
 mod delivery;
+mod fallback;
 mod limits;
 mod moves;
 mod pages;

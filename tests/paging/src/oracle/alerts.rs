@@ -1,7 +1,7 @@
 //! Checks which alerts a destination must hold, and which it must not hold any longer.
 
 use super::watch::{Condition, FLAP_HOLD, SHARE_DETECTION, Watch, detection};
-use super::{Oracle, Promise, Violation, has_lasted, is_escalated};
+use super::{Oracle, Promise, Violation, has_lasted, is_escalated, is_fallback};
 use crate::destinations::{Alert, Service};
 use crate::history::{Channel, Destination, Target};
 use crate::truth::{ESCALATE_AFTER, Link, Truth};
@@ -130,7 +130,7 @@ impl Oracle {
         }
         let target = truth.monitors[monitor].target;
         let limit = time_to_alert(truth, target);
-        if must_warn(target) && channel == Channel::Chat {
+        if must_warn(target) && channel == Channel::Chat && !is_fallback(truth, monitor, channel) {
             let seen_since = watch.visible_since.max(watch.target_since);
             let since = duty.route.map_or(Ms::MAX, |(_, at)| at.max(seen_since));
             // Delayed warnings wait for the first 2 minutes after a start.

@@ -1,7 +1,7 @@
 //! Checks that Parallax reports when it cannot see an outage or cannot deliver a page.
 
 use super::watch::{DEPARTURE, can_confirm_after};
-use super::{Oracle, Outlet, Promise, Violation, has_lasted, is_escalated, is_routed};
+use super::{Oracle, Outlet, Promise, Violation, has_lasted, is_escalated, is_fallback, is_routed};
 use crate::destinations::{Monitors, Service};
 use crate::history::Channel;
 use crate::truth::{Link, Monitor, Truth};
@@ -93,7 +93,9 @@ impl Oracle {
         let routed = |monitor| {
             let channels = Channel::ALL.into_iter();
             channels.filter(move |it| {
-                is_routed(truth, monitor, *it) || is_escalated(truth, monitor, *it)
+                is_routed(truth, monitor, *it)
+                    || is_escalated(truth, monitor, *it)
+                    || is_fallback(truth, monitor, *it)
             })
         };
         let is_undeliverable =

@@ -2,7 +2,7 @@
 
 use super::alerts::UPDATE;
 use super::watch::detection;
-use super::{Oracle, Promise, Violation, has_lasted};
+use super::{Oracle, Promise, Violation, has_lasted, is_fallback};
 use crate::destinations::Notice;
 use crate::history::{Channel, Destination, Target};
 use crate::truth::Truth;
@@ -64,8 +64,8 @@ impl Oracle {
     }
 
     pub(super) fn check_changes(&self, truth: &Truth, now: Ms) -> Result<(), Violation> {
-        for ((change, watch), server) in self.changes.iter().zip(&self.watches).zip(&truth.monitors)
-        {
+        for (index, (change, watch)) in self.changes.iter().zip(&self.watches).enumerate() {
+            let server = &truth.monitors[index];
             let Some((chat, routed_since)) = watch.duties[Channel::Chat as usize].route else {
                 continue;
             };
@@ -76,6 +76,7 @@ impl Oracle {
                 .max(self.reachable_since(chat));
             if change.list > 0
                 && !change.is_announced
+                && !is_fallback(truth, index, Channel::Chat)
                 && has_lasted(since, DELAY + detection(truth) + UPDATE, now)
             {
                 let rule = "a change of the tools notified nobody";

@@ -5,7 +5,7 @@ mod condition;
 use condition::condition;
 pub(super) use condition::{Condition, Scope};
 
-use super::{has_lasted, is_escalated, is_routed};
+use super::{has_lasted, is_escalated, is_fallback, is_routed};
 use crate::history::{Channel, Destination, Login, Target};
 use crate::truth::{Link, MAX_PROBE_GAP, PROBE_TIMEOUT, SHORT_RESTART, Truth};
 use crate::{MINUTE, Ms, SECOND};
@@ -317,7 +317,7 @@ impl Watch {
         let mut is_rerouted = false;
         for (channel, duty) in Channel::ALL.into_iter().zip(&mut self.duties) {
             let destination = truth.destination(channel);
-            let is_direct = is_routed(truth, index, channel);
+            let is_direct = is_routed(truth, index, channel) || is_fallback(truth, index, channel);
             if let Some(destination) = destination
                 && (is_direct || is_escalated(truth, index, channel))
             {

@@ -50,10 +50,10 @@ async fn uncovered(
         let (names, more) = (joined(&named), monitors.count());
         match named.len() + more {
             0 => None,
-            1 => Some(format!("1 monitor would send no alert: {names}.")),
-            count if more == 0 => Some(format!("{count} monitors would send no alert: {names}.")),
+            1 => Some(format!("1 monitor would match no route: {names}.")),
+            count if more == 0 => Some(format!("{count} monitors would match no route: {names}.")),
             count => Some(format!(
-                "{count} monitors would send no alert: {names} and {more} more."
+                "{count} monitors would match no route: {names} and {more} more."
             )),
         }
     };

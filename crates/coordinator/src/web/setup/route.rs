@@ -207,7 +207,12 @@ async fn run(mut form: Form<'_>, name: &str, stored: &Value) -> Page {
 
 fn read(form: &Form<'_>, stored: &Value) -> Result<RouteSpec, Failure> {
     let mut spec = spec_of(stored)?.map_or_else(|| RouteSpec::new(Vec::new()), |it| it.0);
+    let was_silent = !stored.is_null() && spec.is_silent();
     spec.channels = form.read_list("channels")?;
+    // A forgotten selection must not silence monitors.
+    if spec.is_silent() && !was_silent {
+        return Err(Failure::field("/channels", "Select at least one channel."));
+    }
     spec.events = form.read_list("events")?;
     spec.repeat = form.read("repeat")?.unwrap_or_default();
     spec.matcher.monitors = form.read_list("monitors")?;

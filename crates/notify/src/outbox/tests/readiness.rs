@@ -57,12 +57,15 @@ fn some_monitor_needs_a_working_channel_for_its_outages() {
         json!({ "match": { "labels": { "team": "docs" } }, "channels": ["a"] }),
         json!({ "match": { "monitors": ["shop"] }, "channels": ["b"] }),
         json!({ "match": { "kinds": ["slo"] }, "channels": ["c"] }),
+        json!({ "match": { "monitors": ["other"] }, "channels": [] }),
     ];
     let mut world = World::new(&["a", "b", "c"], &routes);
     let [docs, shop, other] = ["docs", "shop", "other"].map(|name| monitor(name, 5));
     let both = [docs.clone(), other.clone()];
     assert_eq!(problem(&world, &both), None);
     assert_eq!(problem(&world, &[other]), Some(Unready::NoRoute));
+
+    assert_eq!(problem(&world, &[monitor("unmatched", 5)]), None);
 
     world.replies.insert("a", unavailable());
     world.open(CRITICAL, &["docs"]);

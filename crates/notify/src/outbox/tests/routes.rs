@@ -64,7 +64,10 @@ fn matches_by_monitor_label_kind_and_severity() {
     for (matcher, severity, monitors, is_sent) in table {
         let mut world = World::new(
             &["a", "b"],
-            &[json!({ "match": matcher, "channels": ["a"] })],
+            &[
+                json!({ "match": matcher, "channels": ["a"] }),
+                json!({ "match": { "monitors": ["docs"] }, "channels": [] }),
+            ],
         );
         world.open(severity, monitors);
         world.run(120);
@@ -94,7 +97,11 @@ fn each_channel_is_notified_once_about_its_own_members() {
     let route = |team, channel| json!({ "match": { "labels": { "team": team } }, "channels": [channel, "all"] });
     let mut world = World::new(
         &["all", "d", "s"],
-        &[route("docs", "d"), route("shop", "s")],
+        &[
+            route("docs", "d"),
+            route("shop", "s"),
+            json!({ "match": { "monitors": ["other"] }, "channels": [] }),
+        ],
     );
     let id = world.open(CRITICAL, &["docs-1", "docs-2", "other", "shop"]);
     let monitors = |channel| world.accepted(channel)[0].incident().monitors.clone();
