@@ -104,6 +104,7 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
             mesh.handle_heard(agent, now);
             let result = ProbeResult {
                 agent,
+                eras: None,
                 seen: &seen,
                 http_status: None,
                 host: verdict::internal::HostFacts::default(),

@@ -42,6 +42,7 @@ pub(crate) fn result<'a>(
 
     ProbeResult {
         agent,
+        eras: None,
         seen,
         http_status: seen.outcome.reason().and_then(http_status),
         host: verdict::internal::HostFacts::default(),

@@ -4,6 +4,7 @@ mod budget;
 mod faults;
 mod probes;
 mod site;
+mod watch;
 
 use serde_json::{Value, json};
 use support::http_client::{Response, client};

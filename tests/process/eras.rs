@@ -99,6 +99,34 @@ async fn hanging_legacy_era_degrades_a_probe_with_a_short_total_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn verify_fails_only_for_a_server_error_in_an_offered_era() {
+    // The server does not list the legacy era, so only an accepted handshake shows that it has one.
+    for (script, command, expected) in [
+        (json!({}), "verify", 0),
+        (
+            json!({ "status_on": { "notifications/initialized": 500 } }),
+            "verify",
+            1,
+        ),
+        (
+            json!({ "status_on": { "notifications/initialized": 500 } }),
+            "probe",
+            0,
+        ),
+        (json!({ "status_on": { "initialize": 500 } }), "verify", 0),
+        (json!({ "forget_sessions": true }), "verify", 0),
+    ] {
+        let server = Server::start(Options::new(Dialect::Dual)).await.unwrap();
+        server.script(|it| *it = serde_json::from_value(script.clone()).unwrap());
+        let output = support::process::command("parallax")
+            .args([command, &server.url(), "--wait", "1s"])
+            .output();
+        let output = output.unwrap();
+        assert_eq!(output.status.code(), Some(expected), "{script} {output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_names_the_clients_that_a_modern_server_rejects() {
     let rig = Rig::start(&["--local-agent", "--allow", "127.0.0.1"]).await;
     let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();

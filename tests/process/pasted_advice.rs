@@ -104,8 +104,8 @@ async fn each_monitor_is_up_and_then_pages_with_the_servers_words() {
         ),
     ] {
         let pasted = paste_in_order(&rig, first).await;
-        let pages_for_errors = |line: &String| line.contains("--fail-on-error-result");
-        assert!(pasted.iter().any(pages_for_errors), "{pasted:#?}");
+        let needs_flag = |line: &String| line.contains("--fail-on-error-result");
+        assert!(!pasted.iter().any(needs_flag), "{pasted:#?}");
     }
 
     let monitors = rig.get("monitors").await;

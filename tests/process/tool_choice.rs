@@ -103,7 +103,7 @@ async fn pasted_advice_adds_a_call_and_an_assertion() {
         0,
     )
     .await;
-    let dead = "parallax monitor edit notes --call dead --fail-on-error-result --try";
+    let dead = "parallax monitor edit notes --call dead --try";
     let refused = paste(&rig, dead, 1).await;
     assert!(refused.contains(r#"{"success":false}"#), "{refused}");
     assert_eq!(rig.get("monitors/notes").await["spec"]["calls"], json!([]));
@@ -132,18 +132,22 @@ async fn pasted_advice_adds_a_call_and_an_assertion() {
 }
 
 #[tokio::test]
-async fn an_error_result_fails_only_with_the_option_or_an_assertion_on_its_call() {
+async fn an_error_result_fails_unless_the_option_is_false() {
     let rig = Rig::with_server().await;
     let probe = format!("parallax probe {} --era legacy", notes_server().await);
 
-    let noted = paste(&rig, &format!("{probe} --call dead"), 0).await;
-    assert!(noted.contains("note call.is_error"), "{noted}");
+    let failed = paste(&rig, &format!("{probe} --call dead"), 1).await;
+    assert!(failed.contains(r#"{"success":false}"#), "{failed}");
     paste(
         &rig,
-        &format!("{probe} {} --call dead", line(&noted, "--fail")),
+        &format!("{} --call dead", probe.replace("probe", "verify --wait 2s")),
         1,
     )
     .await;
+
+    let probe = format!("{probe} --fail-on-error-result=false");
+    let noted = paste(&rig, &format!("{probe} --call dead"), 0).await;
+    assert!(noted.contains("note call.is_error"), "{noted}");
 
     let sound = r#"--call="-it's \$(echo notes)""#;
     let assert = format!("--assert '{ASSERTION}'");

@@ -21,6 +21,7 @@ mod attestation;
 mod auth_check;
 mod backoff;
 mod draining;
+mod era_follow_ups;
 mod evidence;
 mod link_events;
 mod logins;
@@ -29,6 +30,7 @@ mod probing;
 mod slow_probes;
 mod state;
 mod status;
+mod successes;
 mod tool_lists;
 mod traceroute;
 mod widgets;
@@ -99,11 +101,13 @@ struct Core {
     /// Sends messages to the coordinator on the watch stream.
     watch_sender: mpsc::Sender<v1::watch_request::Message>,
     logins: logins::Logins,
+    successes: successes::Successes,
     health: Health,
     /// Hourly checks of how targets treat unauthenticated clients.
     auth_checks: AuthChecks,
     address_checks: address_checks::AddressChecks,
     widget_checks: WidgetChecks,
+    era_follow_ups: era_follow_ups::EraFollowUps,
     confirmation_limit: ConfirmationLimit,
     /// The values served at `/metrics`.
     metrics: Arc<Metrics>,
@@ -209,6 +213,7 @@ impl Core {
         };
         Self {
             logins: logins::Logins::restore(&restored),
+            successes: successes::Successes::restore(&restored),
             config,
             dialer,
             clock: Clock::new(boot, restored.spool.now(), telemetry::clock::slept()),
@@ -230,6 +235,7 @@ impl Core {
             auth_checks: AuthChecks::default(),
             address_checks: address_checks::AddressChecks::default(),
             widget_checks: WidgetChecks::default(),
+            era_follow_ups: era_follow_ups::EraFollowUps::default(),
             confirmation_limit: ConfirmationLimit::default(),
             metrics: outputs.metrics,
             was_ready: false,
@@ -265,6 +271,7 @@ impl Core {
             Some(check) = self.auth_checks.running.join_next() => self.handle_auth_check(check),
             Some(done) = self.address_checks.running.join_next() => self.handle_address_check(done),
             Some(done) = self.widget_checks.join_next() => self.handle_widget_check(done),
+            Some(done) = self.era_follow_ups.join_next() => self.handle_era_follow_up(done),
             Some(ended) = self.on_demand.join_next() => self.handle_on_demand(ended),
             Some(ended) = self.traces.join_next() => self.handle_trace(ended),
             () = tokio::time::sleep_until(wake_at.into()) => {}

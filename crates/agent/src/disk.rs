@@ -29,7 +29,8 @@ use crate::record;
 use crate::spool::{Change, Ticket};
 use checkpoint::Checkpoint;
 use layout::{
-    CANARY, EPOCH, ITEMS, LANES, LEASE_ENDS, LEASE_WRITTEN, LOGIN_ENDPOINT, NUMBERS, RECORDS, TOKEN,
+    CANARY, EPOCH, ITEMS, LANES, LEASE_ENDS, LEASE_WRITTEN, LOGIN_ENDPOINT, NUMBERS, RECORDS,
+    SUCCESS, TOKEN,
 };
 pub(crate) use layout::{Lease, OpenError, State, create_private_dir};
 pub(crate) use reached::ReachedAddress;
@@ -171,6 +172,12 @@ impl Disk {
     /// Like [`Self::canary`], for an authorization endpoint.
     pub(crate) fn login_endpoint(&self, url: &str, wall_ms: Option<u64>) {
         let (name, number) = (format!("{LOGIN_ENDPOINT}{url}"), wall_ms);
+        self.request(Request::Number { name, number }, false);
+    }
+
+    /// Like [`Self::canary`], for a monitor's call or login.
+    pub(crate) fn success(&self, subject: u64, wall_ms: Option<u64>) {
+        let (name, number) = (format!("{SUCCESS}{subject}"), wall_ms);
         self.request(Request::Number { name, number }, false);
     }
 

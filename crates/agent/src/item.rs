@@ -154,9 +154,12 @@ impl Item {
     }
 
     /// Returns `true` if both items have the same headers, including credentials, and the same
-    /// settings for the unauthenticated check, the login check and the check of the other era.
+    /// settings for the unauthenticated check, the login check, errors in results and the other era.
     pub(crate) fn has_same_auth(&self, other: &Self) -> bool {
+        let (own, others) = (&self.spec.template.extras, &other.spec.template.extras);
         self.spec.template.headers() == other.spec.template.headers()
+            && own.login_watch.is_some() == others.login_watch.is_some()
+            && own.options.error_rule == others.options.error_rule
             && self.checks_auth == other.checks_auth
             && self.is_gated == other.is_gated
             && self.deploy_mark == other.deploy_mark

@@ -16,7 +16,7 @@ use crate::MINUTE;
 use crate::access::Lockout;
 use crate::concern::Concern;
 use crate::episode::Closure;
-use crate::impact::{Alert, Impact, Response};
+use crate::impact::{Alert, Impact, Response, Service};
 
 /// The scope of an incident about a mesh in which no agent works.
 pub const WHOLE_MESH: &str = "mesh";
@@ -163,6 +163,12 @@ impl Assessment {
         let mut row = self.impact.response();
         if self.verdict == Verdict::RateLimited && self.lockout().is_none() {
             row.delay = MINUTE.max(self.span);
+        } else if matches!(self.cause, Cause::Harm(harm) if harm.era_down().is_some()) {
+            row = Response {
+                alert: Alert::Critical,
+                delay: 0,
+                service: Service::Partial,
+            };
         } else if matches!(self.cause, Cause::Harm(_)) {
             row.delay = HARM_DELAY.max(self.span);
         } else if self.verdict == Verdict::Partial && self.cause == Cause::Addresses {

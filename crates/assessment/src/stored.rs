@@ -68,6 +68,8 @@ codes! { Cause {
     Harm(Harm::Unprotected) = "unprotected",
     Harm(Harm::NewLogins) = "new_logins",
     Harm(Harm::OneEra) = "one_era",
+    Harm(Harm::LegacyDown) = "legacy_era_down",
+    Harm(Harm::ModernDown) = "modern_era_down",
     Harm(Harm::RequiredClients) = "required_clients",
     Lockout(Lockout::IssuerDown) = "issuer_down",
     Lockout(Lockout::NewTokenRejected) = "new_token_rejected",

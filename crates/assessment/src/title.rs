@@ -174,6 +174,8 @@ const fn describe_harm(harm: Harm, working_era: Option<Era>) -> &'static str {
         (Harm::RequiredClients, _) => "failing a required client",
         (Harm::OneEra, Some(Era::Modern)) => "failing legacy clients, such as the TypeScript SDK",
         (Harm::OneEra, Some(Era::Legacy)) => "failing modern clients, such as the Python SDK",
+        (Harm::LegacyDown, _) => "down for legacy clients, such as the TypeScript SDK",
+        (Harm::ModernDown, _) => "down for modern clients, such as the Python SDK",
         (Harm::OneEra, None) => "failing the clients of one protocol era",
     }
 }

@@ -6,6 +6,7 @@ mod failure;
 mod remarks;
 mod sample;
 mod trial;
+mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,6 +45,8 @@ pub struct LoginMemory {
     /// The time since which each token endpoint has returned only 429.
     limited: Mutex<BTreeMap<String, Instant>>,
     trials: budget::Trials,
+    /// When the well-known URLs of each target were last searched for OAuth that its 401 does not name.
+    searched_at: Mutex<BTreeMap<String, Instant>>,
     /// What degraded the last check of each target.
     findings: Mutex<BTreeMap<String, Vec<CheckReport>>>,
 }
@@ -118,6 +121,8 @@ pub struct LoginCheck {
     pub request_timeout: Duration,
     /// Whether to accept changes that may be intended, such as the removal of client registration.
     pub accepts_changes: bool,
+    /// Whether the registration endpoint gets trials, which a lax server could turn into clients.
+    pub tries_registration: bool,
     /// The tool of the monitor's first call, if that call may be repeated without a credential.
     pub repeatable_tool: Option<String>,
 }
@@ -133,6 +138,8 @@ pub struct CheckedLogin {
     pub prediction: Prediction,
     /// Why no client can begin a login, or why that could not be checked.
     pub failure: Option<LoginFailure>,
+    /// Whether the server has a login, and nothing suggests that it fails for every user.
+    pub works: bool,
     /// An endpoint that seems broken, without proof that every login fails.
     pub warning: Option<String>,
     /// A rate limit that is used up, or nearly so.
@@ -184,10 +191,7 @@ impl LoginCheck {
             .issuer
             .or_else(|| auth.authorization_servers.first().cloned());
         let target = place::shown(net.home().target.as_url());
-        let (oauth, key_only) = (
-            format!("{target} has OAuth"),
-            format!("{target} has only a key"),
-        );
+        let (oauth, key_only) = (oauth_fact(&target), format!("{target} has only a key"));
         let had_oauth = !self.accepts_changes && self.memory.has(&oauth);
         let (mut is_key_only, metadata) = (false, net.responses().len());
         let result = match (&discovered.server, prediction.total_failure()) {
@@ -223,6 +227,7 @@ impl LoginCheck {
             warning,
             note,
             limit,
+            is_suspect,
         } = result.unwrap_or_default();
         let problem = failure
             .as_ref()
@@ -237,11 +242,17 @@ impl LoginCheck {
             auth,
             discovered,
             prediction,
+            works: failure.is_none() && !is_key_only && !is_suspect,
             failure,
             warning,
             limit: limit.or_else(|| remarks::scarce_limit(net.responses())),
         }
     }
+}
+
+/// Returns the stored name of the fact that a target has had OAuth.
+fn oauth_fact(target: &str) -> String {
+    format!("{target} has OAuth")
 }
 
 /// Returns whether neither the challenge nor any well-known URL suggests OAuth. An error leaves that open,

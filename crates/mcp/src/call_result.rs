@@ -24,7 +24,7 @@ pub struct CallResult {
     /// Name of the tool, escaped.
     pub tool: String,
     /// Whether an assertion of the call demands the error that the result reports.
-    is_expected_error: bool,
+    pub(crate) is_expected_error: bool,
     /// The text of each content block. Other blocks have their type instead.
     blocks: Vec<String>,
     /// Whether the last of the blocks is JSON that was cut.
@@ -50,6 +50,8 @@ pub struct PlainError {
     pub assertion: Option<Assertion>,
     /// The JSON member that reports the error. `None` for a text.
     member: Option<&'static str>,
+    /// Whether the result calls itself only degraded.
+    pub(crate) is_degraded: bool,
 }
 
 impl CallResult {
@@ -121,6 +123,7 @@ impl CallResult {
                 text: error_json::excerpt(&structured),
                 assertion: member.assertion_on_structure(),
                 member: Some(member.name()),
+                is_degraded: member.is_degraded(),
             });
         }
 
@@ -134,6 +137,7 @@ impl CallResult {
                 text: error_json::excerpt(&json),
                 assertion: member.assertion_on_text(text),
                 member: Some(member.name()),
+                is_degraded: member.is_degraded(),
             });
         }
 
@@ -144,6 +148,7 @@ impl CallResult {
             assertion: does_not_start_with(error_text::opening(text)?),
             text: text.clone(),
             member: None,
+            is_degraded: false,
         })
     }
 }

@@ -15,6 +15,7 @@ use crate::limits::MAX_DETAIL_CHARS;
 use crate::listing::{Collector, Listing};
 use crate::plan::Plan;
 use crate::quota::QuotaLog;
+use crate::sequence::error_results::JudgedCalls;
 use crate::sequence::evidence::RawResponse;
 
 const BOTH_CLIENTS: &str = "TypeScript and Python SDK clients";
@@ -59,6 +60,7 @@ pub struct Findings {
     /// The responses to the failed steps, by their index in `steps`.
     pub(crate) responses: BTreeMap<usize, RawResponse>,
     pub(crate) call_results: Vec<CallResult>,
+    pub(crate) judged_calls: JudgedCalls,
     /// The tools whose results a limit of the prober kept from being checked.
     pub(crate) unchecked_tools: BTreeSet<String>,
     pub(crate) untimed: Duration,

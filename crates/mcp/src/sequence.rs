@@ -8,6 +8,7 @@ pub(crate) mod depth;
 mod detection;
 mod diagnosis;
 mod dispatch;
+pub(crate) mod error_results;
 pub(crate) mod evidence;
 mod expectations;
 mod failure;
@@ -106,7 +107,7 @@ pub struct Sequence {
     /// The resources and prompts to fetch.
     reads: Vec<reads::Read>,
     reads_done: usize,
-    fails_on_error_result: bool,
+    error_rule: error_results::ErrorRule,
     /// The origin whose requests get the header `traceparent`, if the monitor enables that.
     traced_origin: Option<url::Origin>,
     widgets: widgets::Widgets,

@@ -63,7 +63,7 @@ pub(crate) fn is_arn(text: &str) -> bool {
 }
 
 /// Returns the value of each string argument, at any depth, whose whole name is a credential's.
-/// An empty string, an ARN and a string that inserts a captured value are no secrets.
+/// An empty string, an ARN and a string that inserts a captured value are not secrets.
 #[must_use]
 pub fn argument_secrets(arguments: &Map<String, Value>) -> Vec<&str> {
     let located = located_secrets(arguments).into_iter();

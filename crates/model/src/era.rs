@@ -10,6 +10,17 @@ crate::closed_words! {
     }
 }
 
+impl Era {
+    /// Returns the era that is not this one.
+    #[must_use]
+    pub const fn other(self) -> Self {
+        match self {
+            Self::Legacy => Self::Modern,
+            Self::Modern => Self::Legacy,
+        }
+    }
+}
+
 crate::closed_words! {
     /// The protocol era that a monitor uses.
     pub enum EraPolicy ("era policy") {

@@ -97,7 +97,7 @@ pub mod internal {
     pub use crate::expect::assertion::{describe_assertion, written_assertion};
     pub use crate::expect::budget::{OverLimit, PathBudget};
     pub use crate::expect::check::{Checked, check_body, check_result};
-    pub use crate::expect::demands::demands_error;
+    pub use crate::expect::demands::{demands_content, demands_error};
     pub use crate::expect::path::{capture, instance_name};
     pub use crate::file::json::json_depth;
     pub use crate::json_schema::meta::Draft;

@@ -15,12 +15,15 @@ use crate::network::Network;
 use crate::browser::BrowserCheck;
 use crate::client_check::ClientCheck;
 use crate::contact::Contact;
+use crate::login::LoginWatch;
 
 /// The parts of a probe that a [`Job`] cannot hold.
 #[derive(Debug, Clone, Default)]
 pub struct Extras {
     /// The login check.
     pub login: Option<LoginCheck>,
+    /// The check of a login that a monitor without a credential has by default.
+    pub login_watch: Option<LoginWatch>,
     /// The check of the requests that real applications send.
     pub clients: Option<ClientCheck>,
     /// The check of what a browser needs from the accepted origins.
@@ -31,9 +34,17 @@ pub struct Extras {
     pub options: PlanOptions,
     /// Whether to check the era that the probe did not use, unless the user chose one.
     pub checks_other_era: bool,
+    /// Whether that check fails the probe if an advertised era gets a server error or no answer.
+    pub requires_advertised_eras: bool,
 }
 
 impl Extras {
+    /// Returns the settings of the login check, whether the monitor asks for one or has it by default.
+    pub fn login_check_mut(&mut self) -> Option<&mut LoginCheck> {
+        let watched = self.login_watch.as_mut().map(|watch| &mut watch.check);
+        self.login.as_mut().or(watched)
+    }
+
     /// Returns a copy that also checks the other era.
     #[must_use]
     pub fn with_other_era(&self) -> Self {

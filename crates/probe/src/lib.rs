@@ -63,7 +63,10 @@ pub mod internal {
     pub use crate::entry::run;
     pub use crate::job::Extras;
     pub use crate::late_finding::require_first_page;
-    pub use crate::other_era::{ListDifference, OtherEra, check_other_era, may_be_modern_fault};
+    pub use crate::login::{LoginWatch, WatchedLogin};
+    pub use crate::other_era::{
+        EraFailure, ListDifference, OtherEra, check_other_era, follow_up_era, may_be_modern_fault,
+    };
     pub use crate::proxy_hint::ignored_proxy_variable;
     pub use crate::report::{Readings, Surveyed};
     pub use crate::results::CallResults;

@@ -1,6 +1,7 @@
 //! Runs a probe with a login check, and adds the check's result to the report.
 
 mod findings;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -20,6 +21,7 @@ use crate::job::Extras;
 use crate::report::{self, Surveyed};
 use crate::{Job, Survey, driver, late_finding, other_era};
 use findings::{add_checks, findings};
+pub use watch::{LoginWatch, WatchedLogin};
 
 /// A tool that no server has. Calling it shows whether calls need a token, and runs nothing.
 const ABSENT_TOOL: &str = "parallax_login_check";
@@ -47,6 +49,8 @@ pub(crate) async fn survey(
         } else {
             Box::pin(run.without_credential(job)).await
         }
+    } else if let Some(watch) = &extras.login_watch {
+        watch.survey(dialer, job, options, cancel).await
     } else {
         driver::survey_with_response(dialer, job, options, cancel).await
     }
@@ -71,41 +75,7 @@ impl Run<'_> {
             checked = login;
         }
 
-        let report = &mut surveyed.survey.report;
-        let findings = findings(call.as_ref(), checked.as_ref());
-        if call.is_none() && checked.is_some() {
-            for step in report
-                .steps
-                .iter_mut()
-                .filter(|step| step.http_status == Some(401))
-            {
-                step.reason = None;
-                step.failed_phase = None;
-                step.detail = None;
-            }
-            // The 401 was the expected status.
-            report
-                .checks
-                .retain(|check| check.id != CheckId::HttpStatus);
-            report.outcome = Outcome::Ok;
-            surveyed.response = None;
-        }
-
-        if let Some(CheckedLogin { auth, failure, .. }) = checked {
-            if let Some(failure) = failure
-                && report.outcome.reason().is_none()
-            {
-                fail(report, failure, auth.total_us);
-            }
-            report.auth = Some(auth);
-        }
-
-        add_checks(report, &findings, &job.plan.severities);
-        // The 401 counts towards a limit on failed requests too.
-        let quota = surveyed.readings.quota.latest;
-        if let Some(quota) = quota.filter(|quota| quota.is_scarce() && is_only_login(report)) {
-            late_finding::note_quota(report, quota);
-        }
+        conclude(&mut surveyed, job, call.as_ref(), checked);
         surveyed
     }
 
@@ -220,6 +190,51 @@ impl Run<'_> {
     }
 }
 
+/// Lets a login decide the outcome of a probe without a credential. `call` is the session in which
+/// the 401 was sought, if the probe itself got none.
+fn conclude(
+    surveyed: &mut Surveyed,
+    job: &Job,
+    call: Option<&Report>,
+    checked: Option<CheckedLogin>,
+) {
+    let report = &mut surveyed.survey.report;
+    let findings = findings(call, checked.as_ref());
+    if call.is_none() && checked.is_some() {
+        for step in report
+            .steps
+            .iter_mut()
+            .filter(|step| step.http_status == Some(401))
+        {
+            step.reason = None;
+            step.failed_phase = None;
+            step.detail = None;
+        }
+        // The 401 was the expected status.
+        report
+            .checks
+            .retain(|check| check.id != CheckId::HttpStatus);
+        report.outcome = Outcome::Ok;
+        surveyed.response = None;
+    }
+
+    if let Some(CheckedLogin { auth, failure, .. }) = checked {
+        if let Some(failure) = failure
+            && report.outcome.reason().is_none()
+        {
+            fail(report, failure, auth.total_us);
+        }
+        report.auth = Some(auth);
+    }
+
+    add_checks(report, &findings, &job.plan.severities);
+    // The 401 counts towards a limit on failed requests too.
+    let quota = surveyed.readings.quota.latest;
+    if let Some(quota) = quota.filter(|quota| quota.is_scarce() && is_only_login(report)) {
+        late_finding::note_quota(report, quota);
+    }
+}
+
 /// Returns whether the server answered every request of a probe.
 const fn is_admitted(report: &Report) -> bool {
     matches!(report.outcome.reason(), None | Some(Reason::CheckViolated))
@@ -235,18 +250,23 @@ fn is_call_admitted(report: &Report) -> bool {
     is_admitted(report) || call.and_then(|it| it.reason).is_some_and(is_complaint)
 }
 
+fn failure_of(login: &LoginFailure) -> Failure {
+    Failure {
+        step: Step::Authorize,
+        phase: access::phase_of(login.reason),
+        reason: login.reason,
+    }
+}
+
 /// Ends a report with a failed step, so that a hanging login counts for all of its time.
 fn fail(report: &mut Report, failure: LoginFailure, total_us: u64) {
-    let (step, phase, reason) = (
-        Step::Authorize,
-        access::phase_of(failure.reason),
-        failure.reason,
-    );
-    report.outcome = Outcome::of_failure(Failure {
+    let failed = failure_of(&failure);
+    let Failure {
         step,
         phase,
         reason,
-    });
+    } = failed;
+    report.outcome = Outcome::of_failure(failed);
     report.total_us += total_us;
     report.steps.push(StepReport {
         step,

@@ -4,6 +4,8 @@
 //! era by default. The check calls no tools, because a call must not run twice, and its time is not
 //! part of the probe's.
 
+mod advertised;
+mod follow_up;
 mod legacy_faults;
 mod modern_era;
 mod modern_faults;
@@ -16,7 +18,7 @@ use std::time::{Duration, Instant};
 use dial::Dialer;
 use dial::internal::RebindingGuard;
 use mcp::Plan;
-use mcp::internal::{Depth, LISTS_BOTH_ERAS, PlanOptions};
+use mcp::internal::{Depth, PlanOptions};
 use model::expect::Expect;
 use model::internal::login::is_only_login;
 use model::internal::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
@@ -29,7 +31,8 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::now;
 use crate::job::Extras;
 use crate::report::{Survey, Surveyed};
-use crate::{Job, driver, login, report};
+use crate::{Job, driver, late_finding, login, report};
+pub use follow_up::follow_up_era;
 pub use modern_faults::may_be_modern_fault;
 pub use tool_lists::ListDifference;
 
@@ -48,8 +51,12 @@ pub enum OtherEra {
     /// The check showed nothing about the era, for example because the network failed.
     Unknown,
     /// A request exceeded its timeout. Clients may wait for longer.
-    TimedOut(String),
-    /// TypeScript clients fail for this cause.
+    TimedOut(EraFailure),
+    /// Every request was answered, but one exceeded the monitor's timeout.
+    Late(String),
+    /// A request got a server error.
+    ServerError(EraFailure),
+    /// TypeScript clients fail for this cause, which is not a server error.
     Broken(String),
     /// The legacy era works, and the modern era lacks the tools that this cause names.
     HasMoreTools(String),
@@ -57,14 +64,34 @@ pub enum OtherEra {
     Differs(Box<ListDifference>),
 }
 
+/// A request that got a server error or no answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EraFailure {
+    /// The step of the request.
+    pub step: Step,
+    /// What happened, for users.
+    pub cause: String,
+}
+
 impl OtherEra {
+    /// Returns the request that got a server error or no answer, if there was one.
+    #[must_use]
+    pub const fn failure(&self) -> Option<&EraFailure> {
+        if let Self::TimedOut(failure) | Self::ServerError(failure) = self {
+            Some(failure)
+        } else {
+            None
+        }
+    }
+
     /// Returns whether this state degrades a probe.
     #[must_use]
     pub const fn is_fault(&self) -> bool {
-        matches!(
-            self,
-            Self::TimedOut(_) | Self::Broken(_) | Self::HasMoreTools(_)
-        )
+        self.failure().is_some()
+            || matches!(
+                self,
+                Self::Late(_) | Self::Broken(_) | Self::HasMoreTools(_)
+            )
     }
 
     /// Replaces an unknown state if the `initialize` of the probe's era detection timed out.
@@ -73,11 +100,29 @@ impl OtherEra {
             step.step == Step::Initialize && step.reason.is_some_and(Reason::is_timeout)
         });
         match timed_out.and_then(|step| step.detail.as_ref()) {
-            Some(detail) if self == Self::Unknown => {
-                Self::TimedOut(format!("initialize: {detail}"))
-            }
+            Some(detail) if self == Self::Unknown => Self::TimedOut(EraFailure {
+                step: Step::Initialize,
+                cause: format!("initialize: {detail}"),
+            }),
             Some(_) | None => self,
         }
+    }
+
+    /// Degrades the report of a legacy probe that ran `plan`, if this is a fault of the modern era.
+    pub fn add_to_legacy(&self, report: &mut Report, plan: &Plan) {
+        let cause = if let Self::Late(cause) = self {
+            cause
+        } else if let Some(failure) = self.failure() {
+            &failure.cause
+        } else {
+            return;
+        };
+        let id = CheckId::EraAnswered;
+        let degrades = plan.severities.get(&id) != Some(&Severity::Note);
+        let detail = format!(
+            "the modern era has stopped working: {cause}; if that is intended, set the era to legacy"
+        );
+        late_finding::add(report, id, degrades, detail);
     }
 
     /// Adds the state of the legacy era to the report of a modern probe that ran `plan`.
@@ -97,8 +142,12 @@ impl OtherEra {
             Self::Works => (LEGACY_WORKS, None),
             Self::Absent | Self::Rejected(_) => (LEGACY_ABSENT, None),
             Self::Unknown | Self::Differs(_) => (LEGACY_UNKNOWN, None),
-            Self::TimedOut(cause) => (LEGACY_UNKNOWN, Some(in_legacy("wait", cause))),
-            Self::Broken(cause) => (Client::TypeScript.source(), Some(in_legacy("fail", cause))),
+            Self::TimedOut(EraFailure { cause, .. }) | Self::Late(cause) => {
+                (LEGACY_UNKNOWN, Some(in_legacy("wait", cause)))
+            }
+            Self::ServerError(EraFailure { cause, .. }) | Self::Broken(cause) => {
+                (Client::TypeScript.source(), Some(in_legacy("fail", cause)))
+            }
             Self::HasMoreTools(cause) => {
                 check.source = format!("{}; {}", check.source, Client::Python.source());
                 let detail = format!("Python SDK clients fail in the modern era: {cause}");
@@ -153,6 +202,10 @@ pub(crate) async fn survey(
                     repeats::decide(dialer, &job, first, quota, difference, deadline, cancel);
                 state = Box::pin(repeats).await;
             }
+            if extras.requires_advertised_eras {
+                let required = advertised::require(dialer, &mut job, &survey.report, state, cancel);
+                state = Box::pin(required).await;
+            }
             state.add_to(&mut survey.report, &job.plan);
         }
     }
@@ -192,7 +245,7 @@ pub async fn check_other_era(
     }
     let needed = Duration::from_micros(discover?.total_us) * BRIEF_REQUESTS;
     let (deadline, mut found) = (now() + left, (OtherEra::Unknown, 0));
-    let is_advertised = discover?.detail.as_deref() == Some(LISTS_BOTH_ERAS);
+    let is_advertised = advertised::lists_legacy_era(first);
     // A fault must occur twice, because one failure can be chance.
     for _ in 0..2 {
         let left = deadline.saturating_duration_since(now());
@@ -226,7 +279,8 @@ pub async fn check_other_era(
             }
             break;
         }
-        if !matches!(found.0, OtherEra::Broken(_)) || !may_be_chance(legacy) {
+        let is_broken = matches!(found.0, OtherEra::Broken(_) | OtherEra::ServerError(_));
+        if !is_broken || !may_be_chance(legacy) {
             break;
         }
     }
@@ -308,15 +362,17 @@ fn brief_requests(report: &Report) -> u32 {
 /// Returns whether the fault is one that an overloaded or restarting server has in any era.
 fn may_be_chance(report: &Report) -> bool {
     let mut reasons = report.steps.iter().filter_map(|it| it.reason);
-    reasons.any(|it| {
-        matches!(
-            it,
-            Reason::McpRpcError
-                | Reason::McpInitRejected
-                | Reason::Server5xx
-                | Reason::Upstream5xx
-                | Reason::HttpConnClosed
-                | Reason::TcpReset
-        )
-    })
+    reasons.any(is_server_fault)
+}
+
+const fn is_server_fault(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::McpRpcError
+            | Reason::McpInitRejected
+            | Reason::Server5xx
+            | Reason::Upstream5xx
+            | Reason::HttpConnClosed
+            | Reason::TcpReset
+    )
 }

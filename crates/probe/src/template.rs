@@ -1,12 +1,13 @@
 //! The one conversion from a monitor's definition to the jobs that probe its target.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use auth::internal::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
 use http::{HeaderMap, HeaderName};
-use mcp::internal::PlanOptions;
+use mcp::internal::{ErrorRule, PlanOptions};
 use mcp::{ClientInfo, Plan, ToolCall};
 use model::expect::HealthSpec;
 use model::internal::Usage;
@@ -16,6 +17,7 @@ use model::{Application, CheckId, MonitorDefinition, MonitorSpec, Severity};
 use crate::browser::BrowserCheck;
 use crate::client_check::ClientCheck;
 use crate::job::Extras;
+use crate::login::LoginWatch;
 use crate::{Contact, HAS_HTTP3, Job, Network, has_credential};
 
 /// A field of a definition that this program cannot use. The message never contains a secret.
@@ -77,13 +79,20 @@ impl Template {
             is_traced: spec.trace_context,
             checks_widgets: definition.options.widgets,
             extras: Extras {
-                login: definition.options.login_check.then(|| login_check(spec)),
+                login: definition
+                    .options
+                    .always_checks_login()
+                    .then(|| login_check(spec)),
+                // Only an agent's schedule can remember that a login has worked.
+                login_watch: (usage == Usage::Schedule && definition.watches_login())
+                    .then(|| LoginWatch::new(login_check(spec))),
                 // The exporter has no memory, so every scrape would open further sessions.
                 clients: ClientCheck::of(definition).filter(|_| usage != Usage::Exporter),
                 browser: BrowserCheck::of(spec).filter(|_| usage != Usage::Exporter),
                 requires_first_page: required_clients.contains(&Application::OpenAi),
-                options: PlanOptions::of(definition),
+                options: plan_options(definition, usage),
                 checks_other_era: false,
+                requires_advertised_eras: false,
             },
             address_check_settings: address_check_settings(definition),
             alpn: alpn(spec.http)?,
@@ -185,6 +194,20 @@ fn plan(spec: &MonitorSpec, usage: Usage) -> Plan {
     }
 }
 
+fn plan_options(definition: &MonitorDefinition, usage: Usage) -> PlanOptions {
+    let mut options = PlanOptions::of(definition);
+    if options.error_rule == ErrorRule::Unexcused {
+        options.error_rule = match usage {
+            Usage::Local | Usage::OnDemand => ErrorRule::Unexcused,
+            // The agent adds the calls that have worked.
+            Usage::Schedule => ErrorRule::UnexcusedIn(BTreeSet::new()),
+            // A module has no memory, and no setting with which to opt out.
+            Usage::Exporter => ErrorRule::Never,
+        };
+    }
+    options
+}
+
 fn address_check_settings(definition: &MonitorDefinition) -> Option<u64> {
     let spec = definition.spec();
     if !definition.options.checks_addresses() || spec.http == HttpVersions::Http3 {
@@ -215,6 +238,7 @@ fn login_check(spec: &MonitorSpec) -> LoginCheck {
         uses_cache: false,
         request_timeout,
         accepts_changes: spec.severities.get(&CheckId::AuthAs) == Some(&Severity::Note),
+        tries_registration: true,
         repeatable_tool: repeatable.map(|it| it.name.clone()),
     }
 }

@@ -14,6 +14,7 @@ mod probe_spec;
 mod quota;
 mod response;
 mod result_check;
+mod watched_fault;
 mod window_parts;
 
 pub use response::mask_secrets;
@@ -30,6 +31,7 @@ pub mod internal {
         attach_response, failure_key, finding_of, response_of, without_response,
     };
     pub use crate::result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
+    pub use crate::watched_fault::{MAX_WATCHED_FAULTS, WatchedFault};
     pub use crate::window_parts::{MAX_WINDOW_PARTS, combine_windows};
 
     /// The gRPC metadata key under which an agent reports the `host:port` that it has dialled for a

@@ -2,7 +2,7 @@
 
 use model::internal::agent_capabilities;
 use model::monitor::{CallSpec, Secret};
-use model::{MonitorDefinition, MonitorSpec, Period, TargetUrl};
+use model::{MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl};
 use serde_json::Value;
 
 use crate::convert::ConvertError;
@@ -68,6 +68,8 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
             .iter()
             .map(ToString::to_string)
             .collect(),
+        watches_results: definition.options.watches_results(),
+        watches_login: definition.watches_login(),
     }
 }
 
@@ -161,13 +163,27 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
         spec.client_cert = Some(client.certificates_pem.clone());
         spec.client_key = Some(Secret::new(String::from_utf8_lossy(&client.key_pem)));
     }
-    definition.options = json("options_json", &sent.options_json)?;
-    definition.options.address_checks = !sent.skips_address_checks;
-    let required = sent.required_clients.iter();
-    definition.options.required_clients = required.filter_map(|name| name.parse().ok()).collect();
-    // A 401 must not count as a success only because the monitor's token is missing.
-    definition.options.login_check &= !(sent.uses_oauth && sent.access_token.is_empty());
+    definition.options = decode_options(sent)?;
     Ok(definition)
+}
+
+fn decode_options(sent: &v1::ProbeSpec) -> Result<MonitorOptions, ConvertError> {
+    let mut options: MonitorOptions = json("options_json", &sent.options_json)?;
+    options.address_checks = !sent.skips_address_checks;
+    let required = sent.required_clients.iter();
+    options.required_clients = required.filter_map(|name| name.parse().ok()).collect();
+
+    if !sent.watches_results {
+        options.fail_on_error_result.get_or_insert(false);
+    }
+    if !sent.watches_login {
+        options.login_check.get_or_insert(false);
+    }
+    // A 401 must not count as a success only because the monitor's token is missing.
+    if sent.uses_oauth && sent.access_token.is_empty() {
+        options.login_check = Some(false);
+    }
+    Ok(options)
 }
 
 fn decode_header(sent: &v1::Header, spec: &mut MonitorSpec) -> Result<(), ConvertError> {

@@ -1,7 +1,7 @@
 //! Rules, causes and scopes. Transitions store them as text, which this module formats and parses.
 
 use model::internal::login;
-use model::{CheckId, Class, Reason};
+use model::{CheckId, Class, Era, Reason};
 
 use crate::Evidence;
 
@@ -91,11 +91,13 @@ labelled! {
         NewLogins = "login",
         OneEra = "era",
         RequiredClients = "clients",
+        LegacyDown = "legacy_era",
+        ModernDown = "modern_era",
     }
 }
 
 impl Harm {
-    /// A verdict names the first of these that applies.
+    /// The harms that one probe can show. A verdict names the first of these that applies.
     pub(crate) const ALL: [Self; 4] = [
         Self::Unprotected,
         Self::NewLogins,
@@ -109,11 +111,21 @@ impl Harm {
         Self::parse(scope?)
     }
 
+    /// Returns the era that serves nobody, if that is the harm.
+    #[must_use]
+    pub const fn era_down(self) -> Option<Era> {
+        match self {
+            Self::LegacyDown => Some(Era::Legacy),
+            Self::ModernDown => Some(Era::Modern),
+            Self::Unprotected | Self::NewLogins | Self::OneEra | Self::RequiredClients => None,
+        }
+    }
+
     const fn checks(self) -> &'static [CheckId] {
         match self {
             Self::Unprotected => &[CheckId::AuthUniform],
             Self::NewLogins => &[CheckId::AuthPrm, CheckId::AuthAs],
-            Self::OneEra => &[CheckId::EraAnswered],
+            Self::OneEra | Self::LegacyDown | Self::ModernDown => &[CheckId::EraAnswered],
             // Any other error response fails the probe.
             Self::RequiredClients => &[CheckId::RpcNoError],
         }

@@ -132,6 +132,7 @@ pub mod internal {
     pub use crate::rollout::Rollout;
     pub use crate::stages::confirmations::quota::StatedQuota;
     pub use crate::stages::evidence::{MAX_ROLLOUT_DURATION, Timing, fails_noticed_check};
+    pub use crate::stages::rules::era::{EraCheck, EraFinding, EraReport};
     pub use crate::stages::view::ISSUER_TOLERANCE;
     pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
     pub use crate::stages::witnesses::singled_out::singled_out_after;

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from mocks.limiters import Headers, Limiter
+from mocks.oauth import Login
 from mocks.web import Handler, Json
 
 MODERN_REVISION = "2026-07-28"
@@ -57,10 +58,14 @@ class Server:
     delays: Sequence[float] = (0.3,)
     result: str = "Three notes match."
     limiter: Limiter | None = None
+    # Makes the server answer every request with 401.
+    login: Login | None = None
 
     # An HTTP status that replaces the response to a share of the requests.
     error: int | None = None
     error_share: float = 1
+    # An HTTP status that replaces the response to `initialize`, which only legacy clients send.
+    legacy_error: int | None = None
     tool_fails: bool = False
     tool_error: str = "The database is unavailable."
     # Decides by the client's address whether to reset its connection.
@@ -78,6 +83,7 @@ class Server:
 
     def repair(self) -> None:
         self.error = None
+        self.legacy_error = None
         self.tool_fails = False
         self.resets = None
 
@@ -179,6 +185,8 @@ class McpHandler(Handler):
                 server.timings.append(self.timing)
 
     def do_POST(self) -> None:
+        if self._serve_login():
+            return None
         request = self.read_json()
         server = self.target
         if not server:
@@ -199,6 +207,9 @@ class McpHandler(Handler):
         if (status := server.error) and random.random() < server.error_share:
             server.record_failure()
             return self.reply(status, "no healthy upstream", headers)
+        if server.legacy_error and request.get("method") == "initialize":
+            server.record_failure()
+            return self.reply(server.legacy_error, "the handler crashed", headers)
         if "id" not in request:
             return self.reply(202, "", headers)
 
@@ -211,6 +222,8 @@ class McpHandler(Handler):
         return self.reply(200, envelope | {"result": result}, headers)
 
     def do_GET(self) -> None:
+        if self._serve_login():
+            return None
         server = self.target
         if not server:
             return self.reply(404)
@@ -228,6 +241,19 @@ class McpHandler(Handler):
         if server := self.target:
             server.sessions.pop(self.session_id, None)
         self.reply(200)
+
+    def _serve_login(self) -> bool:
+        """Answers the request if its host has a server with a login."""
+        origin = f"https://{self.headers['Host']}"
+        for url, server in self.servers.items():
+            if server.login and url.startswith(f"{origin}/"):
+                self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                if server is self.target:
+                    self.reply(401, "", server.login.challenge(origin))
+                else:
+                    self.reply(*server.login.answer(self.command, origin, self.path, url))
+                return True
+        return False
 
     def _delay(self, server: Server, step: str) -> None:
         if server.latency:

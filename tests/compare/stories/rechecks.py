@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 
 from agents import OTHER_TWO, TWO, Agent
-from mocks.mcp import tool
+from mocks.mcp import Server, tool
 from mocks.web import Json
 from scene import Message, Scene
 from steps import expect_pages, expect_status
@@ -89,7 +89,6 @@ def tools_restored(scene: Scene) -> Faults:
 
 def errors_continue(scene: Scene) -> Faults:
     scene.at(10)
-    scene.server.result = "Error: connection refused by database"
     start_probes(scene)
     warning = scene.require("warning", scene.warnings, 150)[0]
 
@@ -117,9 +116,10 @@ STORIES = [
     ),
     Story(
         "errors-continue",
-        "A tool still returns errors after a deploy. Each agent stops at the first.",
+        "A tool that has never worked still returns errors after a deploy. Each agent stops at the first.",
         errors_continue,
         TWO,
+        new_server=lambda: Server(result="Error: connection refused by database"),
         monitor=HOURLY | {"calls": [{"name": "search"}]},
     ),
     repaired("probe-now", "`monitor probe` succeeds.", probe_now, TWO),

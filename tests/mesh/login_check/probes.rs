@@ -34,6 +34,14 @@ impl Prober {
         )
     }
 
+    pub(super) const fn dialer(&self) -> &Dialer {
+        &self.0
+    }
+
+    pub(super) fn memory(&self) -> Arc<LoginMemory> {
+        Arc::clone(&self.1)
+    }
+
     pub(super) fn record_release(&mut self) {
         self.2 = Some(tokio::time::Instant::now().into_std());
     }

@@ -222,7 +222,7 @@ async fn editing_maintenance_changes_only_the_edited_field() {
 }
 
 #[tokio::test]
-async fn a_route_change_first_names_the_monitors_that_would_send_no_alert() {
+async fn a_route_change_first_names_the_monitors_that_would_match_no_route() {
     let (coordinator, browser, _) = start().await;
     let warning = "1 monitor would match no route: shop.";
     let page = browser.page("/ui/routes/new?channel=docs").await;
@@ -238,7 +238,7 @@ async fn a_route_change_first_names_the_monitors_that_would_send_no_alert() {
     expect(
         &send(&browser, &asked.body, &other).await,
         200,
-        "no alert: docs.",
+        "no route: docs.",
     );
     assert_eq!(read(&coordinator, "routes").await["routes"], json!([]));
     expect(&send(&browser, &asked.body, &accept).await, 303, "");

@@ -115,7 +115,32 @@ async fn trial_shows_a_private_result_and_offers_an_assertion_that_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn error_without_the_flag_warns_until_it_is_ignored_or_asserted() {
+async fn error_of_a_call_that_has_worked_pages_across_a_restart_until_the_call_is_edited() {
+    let (coordinator, state) = (Coordinator::start().await, tempfile::tempdir().unwrap());
+    let agent = Agent::start_in(&coordinator, "eu-1", "eu", Some(state.path().into())).await;
+    let (mut spec, is_dead) = notes_server().await;
+    spec["calls"] = json!([{ "name": "list_notes" }]);
+    api(&coordinator, "PUT", "monitors/docs", spec.clone()).await;
+    let mut ignoring = spec.clone();
+    ignoring["ignore_warnings"] = json!(["error_results"]);
+    api(&coordinator, "PUT", "monitors/ignoring", ignoring).await;
+    coordinator.until_verdict("docs", "up").await;
+    coordinator.until_verdict("ignoring", "up").await;
+
+    agent.stop().await;
+    is_dead.store(true, Ordering::Relaxed);
+    let _agent = Agent::restart(state.path().into());
+    let status = coordinator.until_verdict("docs", "outage").await;
+    assert_eq!(status["scope"], "tool list_notes");
+    assert_eq!(coordinator.status("ignoring").await["verdict"], "up");
+
+    spec["calls"][0]["arguments"] = json!({ "folder": "old" });
+    api(&coordinator, "PUT", "monitors/docs", spec).await;
+    coordinator.until_verdict("docs", "up").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn error_of_a_call_that_never_worked_warns_until_it_is_ignored_or_asserted() {
     let coordinator = Coordinator::start().await;
     let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
     let (mut spec, is_dead) = notes_server().await;

@@ -113,6 +113,7 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         Target::RateLimiting => RATE_LIMITING.clone(),
         Target::Healthy
         | Target::Slow
+        | Target::LegacyFailing(_)
         | Target::ToolFailing
         | Target::Regional
         | Target::Failing(_)

@@ -57,6 +57,7 @@ pub(crate) struct Upload {
     pub(crate) self_test: SelfTest,
     pub(crate) host: HostFacts,
     pub(crate) measurements: Measurements,
+    pub(crate) eras: Option<verdict::internal::EraReport>,
 }
 
 pub(crate) struct Coordinator {

@@ -264,6 +264,11 @@ fn add_lockouts(rng: &mut Rng, history: &mut History) {
         {
             *target = Target::LockedOut(pick(rng, &[401, 403, 429]));
         }
+        // A challenge would hide this lockout, so the login fails instead.
+        if history.setup.login == Login::Challenged && *step == Step::Set(0, Target::LockedOut(401))
+        {
+            *step = Step::Set(0, Target::LoginFailing);
+        }
     }
 }
 

@@ -51,7 +51,7 @@ impl Setup {
 pub enum Login {
     /// The server is public.
     None,
-    /// The monitor has no credential, so a working server always challenges it.
+    /// The monitor has no credential, so a working server always challenges it. Its login has worked.
     Challenged,
     /// The coordinator obtains the monitor's tokens, and checks their endpoint.
     Tokens,
@@ -83,7 +83,7 @@ pub enum Target {
     Erroring,
     /// Every response has status 503 and `Retry-After: 300`.
     Unavailable,
-    /// The protocol works, but the monitored tool fails.
+    /// The protocol works, but the monitored tool, which has worked, fails with or without `isError`.
     ToolFailing,
     /// Users cannot get in. A public server answers with this status and no explanation, and the token
     /// endpoint of one with [`Login::Tokens`] is down.
@@ -102,10 +102,12 @@ pub enum Target {
     Refusing(u8),
     /// Every probe succeeds, but a tool's description is not the approved one.
     Reworded,
-    /// The server responds, but its login check finds the issuer stopped. Only [`Step::Issuer`] sets this.
+    /// The server responds, but its login check finds the issuer stopped.
     LoginFailing,
     /// Every probe succeeds, but finds that the legacy era is broken.
     LegacyBroken,
+    /// Every probe succeeds, but this percentage of the legacy era's requests gets status 502.
+    LegacyFailing(u8),
     /// Every probe succeeds, but finds that new users cannot log in.
     SignUpBroken,
     /// Every probe succeeds, but finds that the server needs no login any more.
@@ -160,7 +162,7 @@ pub enum Flaw {
     BadAddress,
     /// A tool's widget does not load.
     BrokenWidget,
-    /// A tool returns an error without `isError`.
+    /// A tool that has never worked returns an error without `isError`.
     ErrorResults,
     /// The certificate expires in three days.
     ExpiringCertificate,
@@ -300,7 +302,7 @@ pub enum Step {
     SetFlaw(usize, Flaw),
     /// All servers get one flaw.
     SetFlaws(Flaw),
-    /// The shared issuer of [`Login::Checked`] starts or stops working, for the servers that are otherwise healthy.
+    /// The shared issuer starts or stops working, for the servers that are otherwise healthy.
     Issuer(bool),
     /// A firewall in front of a server starts or stops answering the first agent with a plain 403.
     Block(usize, bool),

@@ -13,6 +13,7 @@
 mod agents;
 mod coordinator;
 mod destinations;
+mod eras;
 mod flaws;
 mod generate;
 mod history;

@@ -5,6 +5,7 @@ mod browser_challenges;
 mod disagreements;
 mod endings;
 mod episodes;
+mod eras;
 mod fallback;
 mod flaws;
 mod gates;

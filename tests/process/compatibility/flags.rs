@@ -89,6 +89,10 @@ fn released_commands_and_flags_remain() {
     }
     // The changelog has the upgrade step for each of these.
     released.remove("parallax-coordinator --durability has default process");
+    // These flags work as before, and also accept a value after `=`.
+    for flag in ["--fail-on-error-result", "--login-check"] {
+        released.retain(|fact| !fact.ends_with(&format!("{flag} takes a value: false")));
+    }
     assert_still_true(LATEST, &released, &current);
 }
 

@@ -89,6 +89,9 @@ async fn each_failure_gets_its_reason_also_after_a_restart() {
     }
     rig.parallax("route add one --channel chat --monitor paged")
         .await;
+    let nowhere = json!({ "match": { "monitors": ["no-route"] }, "channels": [] });
+    let response = rig.call("PUT", "routes/nowhere", &nowhere).await;
+    assert_eq!(response.status, 201, "{}", response.body);
     for name in MONITORS {
         rig.until(&format!("monitors/{name}/status"), 60, |status| {
             status["verdict"] == "up"

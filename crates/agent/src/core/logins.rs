@@ -11,9 +11,9 @@ use crate::clock::wall_ms;
 use crate::disk::Disk;
 
 /// How often an endpoint's success is written again.
-const DAY_MS: u64 = 86_400_000;
+pub(super) const DAY_MS: u64 = 86_400_000;
 /// An endpoint that has not worked for this long is deleted at the next start.
-const RETENTION_MS: u64 = 30 * DAY_MS;
+pub(super) const RETENTION_MS: u64 = 30 * DAY_MS;
 
 pub(super) struct Logins {
     memory: Arc<LoginMemory>,
@@ -36,7 +36,7 @@ impl Logins {
     /// Returns the extras for one probe, with this agent's memory in the login check.
     pub(super) fn share(&self, extras: &Extras, uses_cache: bool) -> Extras {
         let mut extras = extras.clone();
-        if let Some(check) = &mut extras.login {
+        if let Some(check) = extras.login_check_mut() {
             (check.memory, check.uses_cache) = (Arc::clone(&self.memory), uses_cache);
             check.has_history = true;
         }

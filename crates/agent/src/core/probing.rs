@@ -4,6 +4,7 @@
 //! does not affect the monitor's slots.
 
 mod eras;
+mod extras;
 mod host;
 
 use std::sync::Arc;
@@ -12,9 +13,10 @@ use std::time::{Duration, Instant};
 use mcp::{EraRecord, Plan};
 use model::internal::response::Captured;
 use model::{Outcome, Report, TraceId};
-use probe::internal::{Extras, OtherEra, Readings, Surveyed, require_first_page, run as run_probe};
+use probe::internal::{OtherEra, Readings, Surveyed, require_first_page, run as run_probe};
 use rpc::internal::v1;
 
+use super::successes::WatchedCalls;
 use super::{Core, now};
 use crate::item::Item;
 use crate::lag::LATE_THRESHOLD;
@@ -38,6 +40,7 @@ pub(super) struct FinishedProbe {
     report: Box<Report>,
     response: Option<Box<Captured>>,
     readings: Readings,
+    calls: WatchedCalls,
     era: Option<EraRecord>,
     /// The state of the other era and the requests of its check, if there was one.
     other_era: Option<(OtherEra, u32)>,
@@ -97,12 +100,14 @@ impl Core {
             tracing::debug!(monitor = %item.monitor, "confirmation request ignored: probes are late");
             return;
         }
+        // Some servers ask for a login only when a tool is called.
+        let with_calls = request.with_calls || self.successes.has_login_worked(&item);
         let (plan, extent) = if request.is_complete {
             self.memory.era_checks.recheck_fault(&item.monitor);
             self.widget_checks.recheck_fault(&item.monitor, now());
-            item.complete_confirmation(request.with_calls)
+            item.complete_confirmation(with_calls)
         } else {
-            (item.confirmation(request.with_calls), Extent::Brief)
+            (item.confirmation(with_calls), Extent::Brief)
         };
         let cause = Cause::Confirmation {
             id: request.confirmation_id,
@@ -166,6 +171,7 @@ impl Core {
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
         job.plan.keep_listing |= check.due.is_some();
         let mut extras = self.extras(&item, &cause);
+        let calls = self.successes.prepare(&item, &job.plan.calls, &mut extras);
         if tracks_list {
             extras.options.list_wait = self.memory.tool_lists.next_list_wait(&item.monitor);
         }
@@ -194,34 +200,12 @@ impl Core {
                 report: Box::new(survey.report),
                 response: response.map(Box::new),
                 readings,
+                calls,
                 era: survey.era,
                 other_era,
                 change: comparer.compare(listing).await,
             }
         });
-    }
-
-    /// Returns the extras of one probe, with the unusual requests that are due.
-    fn extras(&mut self, item: &Item, cause: &Cause) -> Extras {
-        let uses_cache = matches!(cause, Cause::Slot(_)) && !item.is_gated;
-        let mut extras = self.logins.share(&item.spec.template.extras, uses_cache);
-        if let Some(login) = &mut extras.login {
-            login.released_at = self.memory.unusual.released_at(&item.monitor);
-        }
-
-        extras.options.paused_calls = self.memory.call_pauses.get(item, now()).cloned();
-
-        let clients = self.memory.unusual.client_check(item, now());
-        extras.clients = clients.filter(|_| cause.runs_all_checks());
-        if let Some(clients) = &mut extras.clients {
-            clients.lacks_legacy_era = self.memory.era_checks.is_absent(&item.monitor);
-        }
-        let browser = self.memory.unusual.browser_check(item, now());
-        extras.browser = browser.filter(|_| cause.runs_all_checks());
-        if let Some(browser) = &mut extras.browser {
-            browser.lacks_legacy_era = self.memory.era_checks.is_absent(&item.monitor);
-        }
-        extras
     }
 
     pub(super) fn handle_done(&mut self, ended: EndedProbe<FinishedProbe>) {
@@ -299,6 +283,7 @@ impl Core {
             report,
             response,
             readings,
+            calls,
             mut change,
             ..
         } = done;
@@ -324,7 +309,10 @@ impl Core {
             self.check_widgets(&item, &report, has_all_checks, change.as_ref());
         }
         record::attach_host(&mut outcome, facts);
-        self.attach_era_difference(&mut outcome, &report);
+        let disk = self.persistence.disk();
+        self.successes
+            .handle_probe(&item, &calls, &readings, &mut outcome, disk);
+        self.attach_era_checks(&mut outcome, &report);
 
         // An outcome is judged by the list before it, and no later probe may follow a confirmation.
         if !is_slot && change.is_some() {

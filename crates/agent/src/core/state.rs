@@ -26,6 +26,8 @@ pub(super) struct RestoredState {
     pub(super) canaries: BTreeMap<String, u64>,
     /// The same for each authorization endpoint.
     pub(super) login_endpoints: BTreeMap<String, u64>,
+    /// The same for each call or login of a monitor.
+    pub(super) successes: BTreeMap<String, u64>,
     pub(super) reached: Vec<(String, ReachedAddress)>,
 }
 
@@ -46,6 +48,7 @@ pub(super) fn open(
         lease: Lease::default(),
         canaries: BTreeMap::new(),
         login_endpoints: BTreeMap::new(),
+        successes: BTreeMap::new(),
         reached: Vec::new(),
     };
     let Some(folder) = &config.state_dir else {
@@ -63,6 +66,7 @@ pub(super) fn open(
             lease: state.lease,
             canaries: state.canaries,
             login_endpoints: state.login_endpoints,
+            successes: state.successes,
             reached: state.reached,
         }),
         Err(error) if error.is_storage_failure() => {
@@ -77,6 +81,7 @@ pub(super) fn open(
                 lease: state.lease,
                 canaries: state.canaries,
                 login_endpoints: state.login_endpoints,
+                successes: state.successes,
                 reached: state.reached,
                 ..in_memory()
             })

@@ -42,6 +42,8 @@ pub(super) const CANARY: &str = "canary ";
 /// The same for an authorization endpoint, by the URL of its metadata.
 /// Older releases ignore these keys.
 pub(super) const LOGIN_ENDPOINT: &str = "login ";
+/// The same for a monitor's call or login, by its hash in decimal.
+pub(super) const SUCCESS: &str = "success ";
 /// Key in [`NUMBERS`]: the format version of the tables.
 pub(super) const FORMAT: &str = "format";
 /// The format version that this release reads and writes.
@@ -117,6 +119,7 @@ pub(crate) struct State {
     /// When each canary last responded, in milliseconds since the Unix epoch.
     pub(crate) canaries: BTreeMap<String, u64>,
     pub(crate) login_endpoints: BTreeMap<String, u64>,
+    pub(crate) successes: BTreeMap<String, u64>,
     /// Each monitor ID with the address at which its server last responded.
     pub(crate) reached: Vec<(String, ReachedAddress)>,
 }
@@ -318,6 +321,7 @@ fn read_metadata(read: &ReadTransaction, key: &Key) -> Result<State, redb::Error
         },
         canaries: with_prefix(CANARY)?,
         login_endpoints: with_prefix(LOGIN_ENDPOINT)?,
+        successes: with_prefix(SUCCESS)?,
         reached: reached.filter_map(reached::parse).collect(),
     })
 }

@@ -3,6 +3,7 @@
 //! Every result of the monitor carries a known fault, so that the verdict does not change between
 //! checks.
 
+mod evidence;
 mod lists;
 mod run;
 
@@ -15,6 +16,7 @@ use probe::internal::OtherEra;
 
 use crate::era_memory::DETECTION_INTERVAL;
 use crate::item::Item;
+use evidence::Evidence;
 use lists::ListHistory;
 use run::EraCheck;
 pub(super) use run::version_of;
@@ -56,6 +58,13 @@ struct State {
     /// The latest fault, and the number of checks without a fault that end it.
     fault: Option<Box<(OtherEra, u8)>>,
     lists: ListHistory,
+    /// The era of the probe that the latest check followed.
+    own_era: Option<Era>,
+    /// Whether the latest check got a server error or no timely answer. The next one is then a
+    /// *follow-up*, which runs after its probe has been reported.
+    needs_follow_up: bool,
+    /// The checks that no result has reported yet, oldest first.
+    unreported: Vec<Evidence>,
 }
 
 impl EraChecks {
@@ -65,11 +74,12 @@ impl EraChecks {
             return EraCheck::default();
         }
         let state = self.0.get(&item.monitor);
-        let steady = state.filter(|it| !it.is_version_new && !is_brief);
+        let is_skipped = is_brief || state.is_some_and(|it| it.needs_follow_up);
+        let steady = state.filter(|it| !it.is_version_new && !is_skipped);
         EraCheck {
             version: steady.and_then(|it| it.version),
             explains_failure: state.is_none_or(|it| !it.is_absent),
-            due: (!is_brief)
+            due: (!is_skipped)
                 .then(|| self.handle_slot(&item.monitor))
                 .flatten(),
         }
@@ -128,6 +138,7 @@ impl EraChecks {
             found
         };
         let found = state.lists.handle_check(found);
+        state.needs_follow_up = found.failure().is_some() || matches!(found, OtherEra::Late(_));
         state.extra_checks = state.extra_checks.saturating_sub(1);
         state.unknown_checks = if found == OtherEra::Unknown {
             state.unknown_checks.saturating_add(1)
@@ -205,6 +216,7 @@ impl EraChecks {
     pub(crate) fn recheck(&mut self, monitor: &str) {
         if let Some(state) = self.0.get_mut(monitor) {
             state.is_routine = false;
+            state.needs_follow_up = false;
             if let Some(fault) = &mut state.fault {
                 fault.1 = 1;
             }

@@ -39,6 +39,7 @@ impl UnusualRequests {
         let extras = &item.spec.template.extras;
         let sends_any = item.checks_auth
             || extras.login.is_some()
+            || extras.login_watch.is_some()
             || extras.clients.is_some()
             || extras.browser.is_some();
         sends_any.then(|| self.0.entry(item.monitor.clone()).or_default())

@@ -18,12 +18,6 @@ use crate::place;
 /// A rate limit that lasts this long could hide an outage, so it becomes a warning.
 const MAX_LIMITED: Duration = Duration::from_hours(1);
 
-/// Returns the stored name of the fact that an issuer's endpoint has responded without an error, at
-/// whatever URL.
-fn role_fact(metadata_url: &Url, role: Role) -> String {
-    format!("{} {}", place::shown(metadata_url), role.name())
-}
-
 /// The stored names of what is known about one endpoint.
 struct Facts {
     role: Role,
@@ -35,8 +29,8 @@ struct Facts {
 
 impl LoginMemory {
     /// Another URL may belong to another product, so it does not inherit the usual responses.
-    fn facts(&self, metadata_url: &Url, role: Role, url: &Url) -> Facts {
-        let (anywhere, url) = (role_fact(metadata_url, role), place::shown(url));
+    fn facts(&self, anywhere: String, role: Role, url: &Url) -> Facts {
+        let url = place::shown(url);
         let (has_url, first_url) = (
             format!("{anywhere} has a URL"),
             format!("{anywhere} was first at {url}"),
@@ -94,6 +88,17 @@ fn not_offered(metadata_url: &Url, role: Role, was_offered: bool) -> LoginFailur
 }
 
 impl LoginCheck {
+    fn tries(&self, role: Role) -> bool {
+        self.tries_registration || role != Role::Registration
+    }
+
+    /// Returns the stored name of the fact that an issuer's endpoint has responded without an error, at
+    /// whatever URL. A `GET` alone is graded in another way than a trial, so it has its own facts.
+    fn role_fact(&self, metadata_url: &Url, role: Role) -> String {
+        let method = if self.tries(role) { "" } else { " untried" };
+        format!("{} {}{method}", place::shown(metadata_url), role.name())
+    }
+
     /// Checks every advertised endpoint, and stops at the first one that keeps users from logging in.
     pub(super) async fn check_endpoints(
         &self,
@@ -109,8 +114,9 @@ impl LoginCheck {
         ] {
             // A client ID metadata document is the other way for a new client to get an ID.
             let is_needed = role != Role::Registration || !server.takes_metadata_documents;
+            let anywhere = self.role_fact(metadata_url, role);
             let Some(url) = url else {
-                let proper = format!("{} proper", role_fact(metadata_url, role));
+                let proper = format!("{anywhere} proper");
                 let was_offered = !self.accepts_changes && self.memory.has(&proper);
                 if is_needed && (role != Role::Registration || was_offered) {
                     return Err(not_offered(metadata_url, role, was_offered));
@@ -118,7 +124,7 @@ impl LoginCheck {
                 continue;
             };
 
-            let facts = self.memory.facts(metadata_url, role, url);
+            let facts = self.memory.facts(anywhere, role, url);
             let (mut sample, evidence) = self.look(net, &facts, url).await;
             seen.add_trial(role, url, evidence.trial());
             let is_unusual = self.is_unusual(metadata_url, &facts, &sample);
@@ -176,7 +182,8 @@ impl LoginCheck {
         let get = Sample::of_get(net, role, url).await;
         let lax = format!("{} accepts anything", facts.anywhere);
         let is_lax = self.memory.has(&lax);
-        let evidence = if is_lax || get.grade <= Grade::Missing || get.status() == Some(429) {
+        let may_try = self.tries(role) && !is_lax;
+        let evidence = if !may_try || get.grade <= Grade::Missing || get.status() == Some(429) {
             Evidence::Missing
         } else {
             self.evidence(net, role, url, &get).await

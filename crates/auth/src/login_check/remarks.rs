@@ -23,6 +23,8 @@ pub(super) struct Remarks {
     pub(super) note: Option<String>,
     /// A rate limit that an earlier trial has met, and that still lasts.
     pub(super) limit: Option<String>,
+    /// Whether an endpoint seems to be missing, or all of them return errors.
+    pub(super) is_suspect: bool,
 }
 
 /// What one check has seen at the endpoints that do not fail it.
@@ -91,6 +93,7 @@ impl Observations {
             limit: limited
                 .next()
                 .map(|sample| exhausted(&sample.failure.detail)),
+            is_suspect,
         })
     }
 

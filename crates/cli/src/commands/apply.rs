@@ -102,7 +102,7 @@ pub(crate) enum Error {
     /// A person has declined to lose a secret or scheduled maintenance.
     #[error("nothing was applied; `parallax monitor export` writes a file that keeps them")]
     Declined,
-    /// Stored secrets would be lost, and nobody can be asked.
+    /// Stored secrets would be lost, and there is no terminal.
     #[error(
         "nothing was applied, because stored secrets would be lost:\n{0}\n\
          To keep them, start from the file that `parallax export` writes. To remove them, pass \

@@ -71,13 +71,14 @@ pub(crate) async fn run(args: Args) -> Result<u8, Error> {
     }
 }
 
-/// Probes without printing or saving the result. Returns `None` if a signal came before any result.
+/// Probes for `verify`, without printing or saving the result. Returns `None` if a signal came before any result.
 pub(crate) async fn measure(args: &Args) -> Result<Option<Probed>, Error> {
     if !args.mesh.regions.is_empty() {
         let run = regions::measure(args, regions::request(args).await?).await?;
         return Ok(run.map(|run| Probed::Regional(Box::new(run))));
     }
-    let prober = Prober::new(args).await?;
+    let mut prober = Prober::new(args).await?;
+    prober.extras.requires_advertised_eras = true;
     let baseline = Arc::clone(&prober.baseline);
     let run = measure_locally(args, prober).await?;
     baseline.lock().write(run.code, args.quiet)?;

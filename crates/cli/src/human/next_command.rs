@@ -13,7 +13,6 @@ use crate::table::join;
 const WHY_CALL: &str = "Listing tools does not test their back end, so call one that reaches it.";
 const STOP_BACK_END: &str = "A tool may answer without its back end. To find out, stop the back end once and repeat the call.";
 const NO_SUGGESTION: &str = "No tool is known to be safe to call. To see all tools:";
-const FAIL_ON_ERRORS: &str = "--fail-on-error-result";
 
 /// A tool that requires more arguments than this gets no command.
 const MAX_ARGUMENTS: usize = 12;
@@ -31,15 +30,13 @@ pub(crate) fn after_probe(
             return String::new();
         }
 
-        let options = assertions(details).chain([FAIL_ON_ERRORS.to_owned()]);
+        let options = assertions(details);
         let is_new = |option: &String| add.is_none_or(|add| !add.contains(option.as_str()));
         let options = String::from_iter(options.filter(is_new).map(|option| format!(" {option}")));
         let step = match add {
             Some(add) => pasteable("To monitor this:", &format!("{add}{options}"), canvas),
             None => paragraph(
-                &format!(
-                    "To monitor this, pass the same calls and {FAIL_ON_ERRORS} to `parallax monitor add URL` or `parallax monitor edit NAME`."
-                ),
+                "To monitor this, pass the same calls to `parallax monitor add URL` or `parallax monitor edit NAME`.",
                 canvas,
             ),
         };
@@ -62,23 +59,15 @@ pub(crate) fn after_probe(
 }
 
 /// Renders the step after a trial of a monitor that has at most one call.
-pub(crate) fn for_monitor(
-    details: &ToolDetails,
-    id: &MonitorId,
-    fails_on_errors: bool,
-    canvas: Canvas,
-) -> String {
+pub(crate) fn for_monitor(details: &ToolDetails, id: &MonitorId, canvas: Canvas) -> String {
     let edit = format!("parallax monitor edit {id}");
     let Some(choices) = &details.suggestions else {
-        let mut options = Vec::from_iter(assertions(details));
-        if has_sound_results(details) && !fails_on_errors {
-            options.push(FAIL_ON_ERRORS.to_owned());
-        }
+        let options = Vec::from_iter(assertions(details));
         if options.is_empty() {
             return String::new();
         }
 
-        let purpose = "To be paged also when the result is an error text:";
+        let purpose = "To be paged also for an error that Parallax does not recognise:";
         return "\n".to_owned()
             + &pasteable(
                 purpose,
@@ -87,7 +76,7 @@ pub(crate) fn for_monitor(
             );
     };
 
-    let command = |call: &str| format!("{edit} {call} {FAIL_ON_ERRORS} --try");
+    let command = |call: &str| format!("{edit} {call} --try");
     let step = match suggestion(choices) {
         Some((intro, call)) => {
             let purpose =

@@ -280,7 +280,7 @@ impl Incidents {
                     Some(_) | None => (failure.tool.as_deref(), ""),
                 };
                 failure.command = probe_command(&monitor.spec, tool) + read;
-                if tool.is_some() && options.fail_on_error_result {
+                if tool.is_some() && options.always_fails_on_error_result() {
                     failure.command += " --fail-on-error-result";
                 }
             }

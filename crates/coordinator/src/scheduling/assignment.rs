@@ -116,7 +116,7 @@ impl Assigner {
         let interval = interval.map(|interval| interval.max(shortest));
         self.budgets.request_gate_interval(id, interval);
         let options = self.assignments.options.get(id.as_str());
-        if options.login_check || options.widgets {
+        if options.always_checks_login() || options.widgets {
             // Agents must learn of the gate even if their interval stays the same.
             self.assignments.touch(id);
         }

@@ -63,7 +63,7 @@ impl Harms {
                 "Probes count as failed because the server is no longer protected."
             }
             Harm::NewLogins => "Probes count as failed because new users cannot log in.",
-            Harm::OneEra => {
+            Harm::OneEra | Harm::LegacyDown | Harm::ModernDown => {
                 "Probes count as failed because the server fails the clients of one protocol era."
             }
             Harm::RequiredClients => {

@@ -75,6 +75,8 @@ fn problems() -> Vec<(Assessment, &'static str)> {
             plain(Cause::Harm(Harm::OneEra)),
             "are failing the clients of one",
         ),
+        (plain(Cause::Harm(Harm::LegacyDown)), "are down for legacy"),
+        (plain(Cause::Harm(Harm::ModernDown)), "are down for modern"),
         (plain(Cause::MixedRollout), "have a rollout that is stuck"),
         (behind(), "still serve an earlier tool list in ap"),
         (

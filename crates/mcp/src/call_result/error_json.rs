@@ -117,6 +117,10 @@ impl ErrorMember {
         }
     }
 
+    pub(super) fn is_degraded(&self) -> bool {
+        matches!(self, Self::Status(Value::String(status)) if status.eq_ignore_ascii_case("degraded"))
+    }
+
     /// Only rules the error out, because a working result may lack the member.
     pub(super) fn assertion_on_structure(&self) -> Option<Assertion> {
         let condition = match self {

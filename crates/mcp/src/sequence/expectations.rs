@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use model::internal::{Checked, check_result, has_assertion, quote_result};
+use model::internal::{Checked, check_result, has_assertion};
 use model::{CheckId, Era, Reason, Severity, Step, json_schema};
 use serde_json::Value;
 
@@ -46,15 +46,11 @@ impl Sequence {
         // whatever the call created.
         let missing = self.capture_values(result);
 
-        if self.fails_on_error_result
-            && let Some(error) = kept.error()
-        {
-            let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
-            return Err(Fault::new(Reason::ToolError, CheckId::CallIsError, detail));
-        }
+        let checked = self.check_call_expectations(result);
+        self.judge_result(&kept, &checked)?;
         self.findings.call_results.push(kept);
 
-        match self.check_call_expectations(result) {
+        match checked {
             Checked::Failed(detail) if self.plan.severity(id) == Severity::Fail => {
                 return Err(Fault::new(Reason::ToolOutputInvalid, id, detail));
             }

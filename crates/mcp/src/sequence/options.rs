@@ -2,6 +2,7 @@
 
 use model::MonitorDefinition;
 
+use super::error_results::ErrorRule;
 use super::list_changes::ListWait;
 use super::paused_calls::PausedCalls;
 use super::reads::Read;
@@ -12,8 +13,8 @@ use crate::additions::Addition;
 pub struct PlanOptions {
     /// The resources and prompts to fetch.
     pub reads: Vec<Read>,
-    /// Whether a result that is plainly an error fails the probe.
-    pub fails_on_error_result: bool,
+    /// Which results that are plainly errors fail the probe.
+    pub error_rule: ErrorRule,
     /// The tools that are not called after an assertion that was not checked, because it may guard them.
     pub unrepeatable_tools: Vec<String>,
     /// What real applications would add to the requests.
@@ -30,7 +31,7 @@ impl PlanOptions {
     /// The options of a sequence that follows only its plan.
     pub const NONE: &Self = &Self {
         reads: Vec::new(),
-        fails_on_error_result: false,
+        error_rule: ErrorRule::Never,
         unrepeatable_tools: Vec::new(),
         additions: Vec::new(),
         list_wait: ListWait::NEVER,
@@ -45,7 +46,7 @@ impl PlanOptions {
         let unrepeatable = definition.calls.iter().filter(|call| !call.idempotent);
         Self {
             reads: Read::all(options),
-            fails_on_error_result: options.fail_on_error_result,
+            error_rule: ErrorRule::of(options),
             unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
             additions: Vec::new(),
             list_wait: ListWait::NEVER,

@@ -126,7 +126,7 @@ impl Sequence {
             skips_trials: false,
             reads: options.reads.clone(),
             reads_done: 0,
-            fails_on_error_result: options.fails_on_error_result,
+            error_rule: options.error_rule.clone(),
             widgets: widgets::Widgets::default(),
             server_requests: 0,
             side_exchanges: BTreeMap::new(),

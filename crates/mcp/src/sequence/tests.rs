@@ -12,6 +12,7 @@ mod cookies;
 mod detection;
 mod eras;
 mod error_pages;
+mod error_results;
 mod expectations;
 mod http_sse;
 mod identity;

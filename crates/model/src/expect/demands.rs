@@ -1,4 +1,4 @@
-//! Recognises an assertion that tests an error message.
+//! Recognises an assertion that tests an error message, or other content.
 
 use serde_json::Value;
 
@@ -82,6 +82,17 @@ pub fn demands_error(assertion: &Assertion, member: Option<&str>) -> bool {
         | Condition::Max(_)
         | Condition::EqualsPath(_)
         | Condition::MinPath(_) => false,
+    })
+}
+
+/// Returns whether an assertion requires particular content, and not only a shape or an absence.
+#[must_use]
+pub fn demands_content(assertion: &Assertion) -> bool {
+    assertion.conditions().all.iter().any(|condition| {
+        matches!(
+            condition,
+            Condition::Equals(_) | Condition::Contains(_) | Condition::Min(_) | Condition::Max(_)
+        )
     })
 }
 

@@ -59,8 +59,8 @@ struct Remote {
     headers: Vec<(String, String)>,
     /// The fields that may hold a credential or headers, and were not imported.
     omitted: Vec<String>,
-    /// Whether the entry says that its users log in with OAuth.
-    has_login: bool,
+    /// The monitor's `login_check`, if the entry decides it.
+    login_check: Option<bool>,
 }
 
 /// A server's name in the file, and its entry or the reason why it has none.
@@ -259,17 +259,17 @@ fn import((name, remote): Server) -> Import {
         };
         let headers = remote.headers.into_iter();
         let headers = headers.map(|(name, value)| (name, Node::Text(value)));
+        let mut fields = Map::from([
+            ("url".to_owned(), Node::Text(remote.url)),
+            ("headers".to_owned(), Node::Map(headers.collect())),
+        ]);
+        if let Some(choice) = remote.login_check {
+            fields.insert("login_check".to_owned(), Node::Text(choice.to_string()));
+        }
         Ok(Entry {
             label: name.clone(),
             name: Some(id.to_string()),
-            fields: Map::from([
-                ("url".to_owned(), Node::Text(remote.url)),
-                ("headers".to_owned(), Node::Map(headers.collect())),
-                (
-                    "login_check".to_owned(),
-                    Node::Text(remote.has_login.to_string()),
-                ),
-            ]),
+            fields,
         })
     });
     (name, entry)

@@ -86,7 +86,7 @@ impl MonitorDefinition {
     #[must_use]
     pub fn requests_per_probe(&self) -> u32 {
         let reads = self.options.read_resources.len() + self.options.get_prompts.len();
-        let anonymous = self.options.login_check && !self.checks_only_login();
+        let anonymous = self.options.always_checks_login() && !self.checks_only_login();
         let own = self.spec.requests_per_probe() + u32::from(anonymous);
         own.saturating_add(u32::try_from(reads).unwrap_or(u32::MAX))
     }
@@ -104,7 +104,13 @@ impl MonitorDefinition {
     /// Returns whether probes end at the server's login, because the monitor has no token or key.
     #[must_use]
     pub fn checks_only_login(&self) -> bool {
-        self.options.login_check && self.authorization.is_none() && !self.has_key()
+        self.options.always_checks_login() && self.authorization.is_none() && !self.has_key()
+    }
+
+    /// Returns whether a probe fails if a login that has worked fails, and otherwise ignores the login.
+    #[must_use]
+    pub fn watches_login(&self) -> bool {
+        self.options.login_check.is_none() && !self.has_credential()
     }
 
     /// Like [`MonitorSpec::changes_from`], with the options.

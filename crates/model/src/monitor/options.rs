@@ -26,18 +26,20 @@ pub struct MonitorOptions {
     /// The name that people see in the web UI and in messages: one line of at most 100 characters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
-    /// Whether probes check that a new user can begin a login. Without a credential, a 401 is then
-    /// the expected answer. Default: false.
-    #[serde(skip_serializing_if = "Not::not")]
-    pub login_check: bool,
+    /// Whether probes check that a new user can begin a login. With true and no credential, a 401 is
+    /// the expected answer. Default: a monitor without a credential fails if a login that has worked fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool")]
+    pub login_check: Option<bool>,
     /// Whether every refusal of a monitor that has worked is critical, including a rejected
     /// credential, a bot challenge and a rate limit. Default: false.
     #[serde(skip_serializing_if = "Not::not")]
     pub page_on_refusal: bool,
     /// Whether a tool's result that is plainly an error fails the probe, although it does not set
-    /// `isError`. Default: false, and such results only warn.
-    #[serde(skip_serializing_if = "Not::not")]
-    pub fail_on_error_result: bool,
+    /// `isError`. With false, it only warns. Default: it fails the probe once the call has worked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool")]
+    pub fail_on_error_result: Option<bool>,
     /// Applications that must accept the tool list. A known problem in one of them, or hidden text,
     /// degrades the monitor. `claude` also applies the network rules of Claude's connectors.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -59,7 +61,7 @@ pub struct MonitorOptions {
     #[serde(skip_serializing_if = "Not::not")]
     pub widgets: bool,
     /// Kinds of warning that open no incident. The status still shows their findings, and a critical
-    /// problem is never ignored.
+    /// problem is never ignored. `error_results` also keeps such results from failing the probe.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub ignore_warnings: BTreeSet<WarningKind>,
     /// Names of tools whose changes do not warn, at most 64. `*` matches any text, as in `beta_*`.
@@ -79,9 +81,9 @@ impl Default for MonitorOptions {
     fn default() -> Self {
         Self {
             display_name: None,
-            login_check: false,
+            login_check: None,
             page_on_refusal: false,
-            fail_on_error_result: false,
+            fail_on_error_result: None,
             required_clients: BTreeSet::new(),
             max_tool_tokens: None,
             read_resources: Vec::new(),
@@ -131,6 +133,25 @@ impl MonitorOptions {
     #[must_use]
     pub const fn checks_addresses(&self) -> bool {
         self.address_checks
+    }
+
+    /// Returns whether every probe checks the login, whether or not it has worked.
+    #[must_use]
+    pub fn always_checks_login(&self) -> bool {
+        self.login_check == Some(true)
+    }
+
+    /// Returns whether every error in a result fails the probe, whether or not its call has worked.
+    #[must_use]
+    pub fn always_fails_on_error_result(&self) -> bool {
+        self.fail_on_error_result == Some(true)
+    }
+
+    /// Returns whether an error in a result fails the probe only once its call has worked.
+    #[must_use]
+    pub fn watches_results(&self) -> bool {
+        self.fail_on_error_result.is_none()
+            && !self.ignore_warnings.contains(&WarningKind::ErrorResults)
     }
 
     /// Returns whether a required client connects only to public IPv4 addresses.
@@ -215,11 +236,12 @@ impl MonitorOptions {
         fields
     }
 
-    /// Like [`Self::written`], with only the fields that an agent must apply.
+    /// Like [`Self::written`], with only the fields that an agent must apply. An agent need not know
+    /// a check that is turned off.
     #[must_use]
     pub fn for_probe(&self) -> Map<String, Value> {
         let mut fields = self.written();
-        fields.retain(|name, _| super::usage::affects_result(name));
+        fields.retain(|name, value| super::usage::affects_result(name) && *value != false);
         fields
     }
 }

@@ -6,7 +6,7 @@ use mcp::Plan;
 use model::report::{CheckReport, StepReport};
 use model::{CheckId, Class, Client, Outcome, Reason, Report, Severity, Step};
 
-use super::OtherEra;
+use super::{EraFailure, OtherEra};
 
 /// The JSON-RPC codes for an unsupported request, method, parameter, header, capability and version.
 const UNSUPPORTED: [i64; 6] = [-32600, -32601, -32602, -32020, -32021, -32022];
@@ -15,6 +15,36 @@ const UNSUPPORTED_WORDS: [&str; 4] = ["version", "method", "support", "legacy"];
 
 /// Returns what a legacy probe shows about a server whose modern era responds.
 pub(super) fn judge(legacy: &Report, is_advertised: bool, plan: &Plan) -> OtherEra {
+    // The probe continues after a rejected `notifications/initialized`, but TypeScript clients do not.
+    let notification = legacy.steps.iter().find(|it| it.step == Step::Initialized);
+    let mut steps = notification.into_iter().chain(legacy.failed_step());
+    let failed = steps.find(|step| is_server_error(step));
+    match (judge_for_clients(legacy, is_advertised, plan), failed) {
+        (OtherEra::Broken(cause), Some(failed)) => OtherEra::ServerError(EraFailure {
+            step: failed.step,
+            cause,
+        }),
+        (state, _) => state,
+    }
+}
+
+/// Returns whether the server tried to serve a request and failed, instead of refusing it.
+pub(super) fn is_server_error(step: &StepReport) -> bool {
+    let is_refusal = matches!(step.http_status, Some(400..=499 | 501 | 505))
+        || step
+            .rpc_code
+            .is_some_and(|code| UNSUPPORTED.contains(&code))
+        || step.step == Step::Initialize && step.rpc_code.is_some() && says_unsupported(step);
+    !is_refusal && step.reason.is_some_and(super::is_server_fault)
+}
+
+fn says_unsupported(step: &StepReport) -> bool {
+    let detail = step.detail.as_deref().unwrap_or_default().to_lowercase();
+    UNSUPPORTED_WORDS.iter().any(|word| detail.contains(word))
+}
+
+/// Like [`judge`], but reports a server error as any other fault.
+fn judge_for_clients(legacy: &Report, is_advertised: bool, plan: &Plan) -> OtherEra {
     let breaks = |it: &&CheckReport| it.breaks(Client::TypeScript) && it.severity != Severity::Note;
     if let Some(check) = legacy.checks.iter().find(breaks) {
         let detail = check.detail.as_deref().unwrap_or_default();
@@ -42,7 +72,10 @@ pub(super) fn judge(legacy: &Report, is_advertised: bool, plan: &Plan) -> OtherE
         let waited = Duration::from_micros(step.map_or(0, |it| it.total_us));
         let had_time = waited >= plan.step_timeout.min(plan.total_timeout / 2) * 9 / 10;
         return if had_time {
-            OtherEra::TimedOut(cause)
+            OtherEra::TimedOut(EraFailure {
+                step: failure.step,
+                cause,
+            })
         } else {
             OtherEra::Unknown
         };
@@ -60,10 +93,10 @@ pub(super) fn judge(legacy: &Report, is_advertised: bool, plan: &Plan) -> OtherE
 
 /// Returns what a failed `initialize` shows about a server that has not listed the legacy era.
 fn judge_handshake(step: &StepReport, cause: String) -> OtherEra {
-    let detail = step.detail.as_deref().unwrap_or_default().to_lowercase();
-    let has_word = UNSUPPORTED_WORDS.iter().any(|word| detail.contains(word));
     match (step.http_status, step.rpc_code) {
-        (_, Some(code)) if UNSUPPORTED.contains(&code) || has_word => OtherEra::Absent,
+        (_, Some(code)) if UNSUPPORTED.contains(&code) || says_unsupported(step) => {
+            OtherEra::Absent
+        }
         (Some(400 | 404 | 405 | 406 | 410 | 415 | 422 | 426 | 501), _) => OtherEra::Rejected(cause),
         _ => OtherEra::Broken(format!(
             "{cause}; if that is intended, set the era to modern"

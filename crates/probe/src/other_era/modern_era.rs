@@ -5,10 +5,12 @@ use std::time::Duration;
 use dial::Dialer;
 use mcp::internal::Depth;
 use model::internal::is_old_revision;
-use model::{EraPolicy, Reason, Report, Step, Transport};
+use model::report::StepReport;
+use model::{Class, EraPolicy, Reason, Report, Step, Transport};
 use tokio_util::sync::CancellationToken;
 
-use super::{OtherEra, brief_requests, reduced};
+use super::legacy_faults::is_server_error;
+use super::{EraFailure, OtherEra, brief_requests, reduced};
 use crate::{Job, driver};
 
 /// How long the server gets to respond. Some legacy servers never do.
@@ -27,7 +29,7 @@ pub(super) async fn check(
         .iter()
         .rfind(|step| step.step == Step::Discover)
     {
-        return Some((after_rejection(discover.reason), 0));
+        return Some((after_rejection(discover), 0));
     }
     let is_http_sse = legacy.transport == Some(Transport::HttpSse);
     if is_http_sse || legacy.protocol_version.is_some_and(is_old_revision) {
@@ -38,17 +40,36 @@ pub(super) async fn check(
     let modern = driver::run_check(dialer, job, Depth::Brief, cancel)
         .await?
         .report;
-    let state = match modern.era {
-        Some(_) => OtherEra::Works,
-        None => after_rejection(modern.outcome.reason()),
-    };
-    Some((state, brief_requests(&modern)))
+    Some((judge(&modern), brief_requests(&modern)))
 }
 
-/// Returns what it shows that `server/discover` had no modern result, for this reason.
-const fn after_rejection(reason: Option<Reason>) -> OtherEra {
-    match reason {
-        None | Some(Reason::McpVersionUnsupported) => OtherEra::Absent,
-        Some(_) => OtherEra::Unknown,
+/// Returns what a probe in the modern era shows about a server whose legacy era works.
+pub(super) fn judge(modern: &Report) -> OtherEra {
+    match (modern.era, modern.failed_step()) {
+        (Some(_), _) => OtherEra::Works,
+        (None, Some(discover)) => after_rejection(discover),
+        (None, None) => OtherEra::Unknown,
+    }
+}
+
+/// Returns what it shows that `server/discover` had no modern result.
+fn after_rejection(discover: &StepReport) -> OtherEra {
+    let Some(reason) = discover.reason else {
+        return OtherEra::Absent;
+    };
+    let detail = discover.detail.as_deref().unwrap_or(reason.as_str());
+    let failure = EraFailure {
+        step: discover.step,
+        cause: format!("{}: {detail}", discover.step),
+    };
+
+    if reason == Reason::McpVersionUnsupported {
+        OtherEra::Absent
+    } else if reason.is_timeout() && reason.class() != Class::Network {
+        OtherEra::TimedOut(failure)
+    } else if is_server_error(discover) {
+        OtherEra::ServerError(failure)
+    } else {
+        OtherEra::Unknown
     }
 }

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use dial::internal::AddressLog;
 use mcp::internal::{
-    QuotaLog, read_lists, stated_quota, unchecked_tools, undecided_check, untimed,
+    JudgedCalls, QuotaLog, judged_calls, read_lists, stated_quota, unchecked_tools,
+    undecided_check, untimed,
 };
 use mcp::{Findings, Plan};
 use model::{Outcome, Report};
 
 use crate::browser::BrowserSupport;
 use crate::client_check::ClientSupport;
+use crate::login::WatchedLogin;
 use crate::results::CallResults;
 
 /// The measurements that a [`Report`] cannot hold.
@@ -37,6 +39,10 @@ pub struct Readings {
     pub read_lists: Vec<u64>,
     /// What the tools returned.
     pub results: CallResults,
+    /// Which of those results were sound, and which were errors.
+    pub judged_calls: JudgedCalls,
+    /// What the default check of the login has shown, if anything.
+    pub login: Option<WatchedLogin>,
     /// The tools whose results a limit of the prober kept from being checked.
     pub unchecked_tools: Vec<String>,
     /// Describes a limit of the prober that stopped a check which could have failed the probe.
@@ -52,6 +58,7 @@ impl Readings {
             quota: stated_quota(findings),
             untimed: untimed(findings),
             read_lists: read_lists(findings),
+            judged_calls: judged_calls(findings),
             unchecked_tools: unchecked_tools(findings),
             undecided_check: undecided_check(findings, plan),
             ..Self::default()

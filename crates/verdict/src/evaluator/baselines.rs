@@ -28,6 +28,9 @@ pub struct Baselines {
     findings: Option<Box<FindingList>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_ipv4_worked: bool,
+    /// Whether the legacy and the modern era have worked. Releases up to 0.10.0 do not store it.
+    #[serde(default)]
+    has_era_worked: [bool; 2],
 }
 
 impl Baselines {
@@ -54,6 +57,7 @@ impl Baselines {
             agents,
             latencies,
             has_ipv4_worked: results.dns.has_ipv4_worked,
+            has_era_worked: evaluator.memory.eras.has_worked,
             addresses: results.addresses.clone(),
             findings: finding_list(evaluator)
                 .map(|list| Box::new(list.clone().with_times(&to_wall))),
@@ -103,6 +107,10 @@ impl Baselines {
                 .restore(finding, &evaluator.witnesses.panel, now);
         }
         results.dns.has_ipv4_worked |= self.has_ipv4_worked;
+        let eras = evaluator.memory.eras.has_worked.iter_mut();
+        for (has_worked, stored) in eras.zip(self.has_era_worked) {
+            *has_worked |= stored;
+        }
         let flaps = self.flaps.into_iter().map(|(from, to, was_outage)| Flap {
             from: from_wall(from),
             to: from_wall(to),

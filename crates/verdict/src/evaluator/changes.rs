@@ -290,7 +290,9 @@ pub fn tool_with_wrong_results(evaluator: &Evaluator) -> Option<&str> {
 #[must_use]
 pub fn has_era_fault(evaluator: &Evaluator) -> bool {
     let current = &evaluator.current;
-    current.verdict == Verdict::Degraded && current.scope.as_deref() == Some(Harm::OneEra.label())
+    let harm = Harm::of(current.scope.as_deref());
+    current.verdict == Verdict::Degraded
+        && harm.is_some_and(|harm| harm == Harm::OneEra || harm.era_down().is_some())
 }
 
 /// Records an edit that changes what the monitor's probes do or accept.

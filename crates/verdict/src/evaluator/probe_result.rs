@@ -10,6 +10,7 @@ use crate::excuse::{Canaries, HostFacts};
 use crate::mesh::self_test::examine;
 use crate::stages::confirmations::quota::StatedQuota;
 use crate::stages::evidence::{Path, Timing};
+use crate::stages::rules::era::EraReport;
 use crate::transition::lateness::is_late;
 use crate::{Mesh, Ms, Seen, SelfTest};
 
@@ -28,6 +29,8 @@ pub struct ProbeResult<'a> {
     pub host: HostFacts,
     /// The addresses that the agent tried.
     pub addresses: AddressReport,
+    /// What the probe reports about the protocol eras. `None` unless it succeeded in one.
+    pub eras: Option<EraReport>,
     /// Where the probe spent its time, if that is known.
     pub timing: Option<Timing>,
     /// Whether the probe exists only because of a gate. It then changes no baseline.
@@ -51,6 +54,7 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         http_status,
         mut host,
         addresses,
+        eras,
         timing,
         is_extra,
         is_complete,
@@ -73,6 +77,9 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
     };
     evaluator.confirmations.record_quota(index, seen, quota);
     handle_addresses(evaluator, agent, seen, addresses, mesh, now);
+    let ttl = evaluator.policy().ttl();
+    let known_eras = &mut evaluator.memory.eras;
+    known_eras.record(agent, eras.as_ref(), seen.began, ttl);
 
     // Probes in quick succession may end a symptom, but are too close together to establish one.
     let has_symptom = evaluator

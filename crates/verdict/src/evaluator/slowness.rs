@@ -111,6 +111,8 @@ impl Evaluator {
 /// Records an edit after which the probes do other work, so that their earlier durations show nothing.
 /// Call this after [`handle_probe_edit`](super::changes::handle_probe_edit).
 pub fn handle_other_work(evaluator: &mut Evaluator) {
+    // The edit may name another server. Each agent's next probe checks the eras again.
+    evaluator.memory.eras.has_worked = [false; 2];
     evaluator.relearn_latency();
 }
 

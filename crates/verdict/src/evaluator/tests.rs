@@ -21,6 +21,7 @@ mod causes;
 mod confirm;
 mod deploys;
 mod episode_times;
+mod eras;
 mod few_witnesses;
 mod findings;
 mod flap;
@@ -351,6 +352,7 @@ impl World {
                 }
                 let result = ProbeResult {
                     agent: &agent,
+                    eras: None,
                     seen: &seen,
                     http_status: None,
                     host: crate::internal::HostFacts::default(),

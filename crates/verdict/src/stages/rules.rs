@@ -15,6 +15,7 @@ mod browser_challenge;
 pub(crate) mod degraded;
 pub(crate) mod disproof;
 pub(crate) mod episode;
+pub(crate) mod era;
 pub(crate) mod flap;
 pub(crate) mod lasting_limit;
 mod maintenance;
@@ -64,6 +65,7 @@ const RULES: &[Entry] = &[
     Try(unknown::no_votes),
     Final(unknown::lacks_witnesses, unknown::too_few_witnesses),
     Try(rate_limit::fully_limited),
+    Try(era::find),
     Try(partial::random_failures),
     Try(partial::lasting_failures),
     Try(rate_limit::limited),
@@ -105,6 +107,7 @@ pub(crate) struct Memory {
     pub(crate) flaps: flap::Flaps,
     pub(crate) repair: Repair,
     pub(crate) episode: episode::Episode,
+    pub(crate) eras: era::Eras,
     pub(crate) streaks: streaks::Streaks,
     pub(crate) disproof: disproof::Disproof,
     pub(crate) alternative_rule: Option<Box<alternative::AlternativeRule>>,
@@ -126,6 +129,7 @@ impl Memory {
         if rate_limit::limited(view, tally, self).is_some() {
             self.limited_at = view.now;
         }
+        self.eras.update(view, tally);
     }
 
     pub(crate) fn after_verdict(&mut self, view: &View, tally: &Tally) {
@@ -152,6 +156,7 @@ impl Memory {
         self.flaps.apply_transitions(past);
         self.block.restore(past);
         self.episode.restore(past);
+        self.eras.restore(past);
         self.streaks.restore(past);
         self.disproof.restore(past);
         self.lasting_limit.restore(past);

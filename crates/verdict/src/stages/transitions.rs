@@ -111,7 +111,8 @@ impl Transitions {
         let share = explain(view, &mut change);
         memory.episode.extend_span(&mut change.evidence);
 
-        let first_failure = (memory.streaks.first_error(view, &change))
+        let first_failure = (memory.eras.first_failure(proposal))
+            .or_else(|| memory.streaks.first_error(view, &change))
             .or_else(|| share.and_then(|_| first_scattered_failure(view, proposal)))
             .or_else(|| slow::first_slow_probe(view, proposal, tally));
         let recovery = memory.streaks.recovery(view, &change);

@@ -22,6 +22,7 @@ pub(crate) use tally::{
 const MIN_EXPECTED: Ms = 4000;
 
 /// How long an authorization server may fail without an outage. Users who are logged in do not notice that.
+/// A protocol era gets the same time, which covers a rolling deploy.
 pub const ISSUER_TOLERANCE: Ms = 45_000;
 
 /// When the failures under investigation began.

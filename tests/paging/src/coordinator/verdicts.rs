@@ -339,6 +339,7 @@ fn result<'a>(agent: &'a str, upload: &'a Upload, is_replayed: bool) -> ProbeRes
         http_status: status(&upload.seen),
         host: upload.host,
         addresses: upload.measurements.addresses.clone(),
+        eras: upload.eras.clone(),
         timing: Some(upload.measurements.timing),
         // A monitor has one call, so no earlier call can be mistaken for a success.
         are_calls_paused: false,

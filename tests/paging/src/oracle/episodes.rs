@@ -97,7 +97,10 @@ impl Oracle {
             let before = own.state.replace(state);
             let has_moved = std::mem::replace(&mut own.surroundings, surroundings) != surroundings
                 && before.is_some();
-            let is_by_chance = matches!(target, Target::Failing(_) | Target::Refusing(_));
+            let is_by_chance = matches!(
+                target,
+                Target::Failing(_) | Target::Refusing(_) | Target::LegacyFailing(..100)
+            );
             if has_moved
                 || before != Some(state) && !(before.is_none() && monitor.can_succeed())
                 || is_by_chance && now > own.causes.1 + CHANCE

@@ -8,6 +8,7 @@ const fn pages_for(target: Target, interval: u64) -> u32 {
         Target::Healthy
         | Target::Slow
         | Target::LegacyBroken
+        | Target::LegacyFailing(..100)
         | Target::SignUpBroken
         | Target::Unprotected
         | Target::Reworded
@@ -30,6 +31,7 @@ const fn pages_for(target: Target, interval: u64) -> u32 {
         | Target::Unavailable
         | Target::LockedOut(_)
         | Target::ToolFailing
+        | Target::LegacyFailing(_)
         | Target::Regional => 1,
     }
 }

@@ -44,6 +44,28 @@ fn a_stopped_issuer_pages_each_team_once_and_is_named() {
 }
 
 #[test]
+fn a_login_that_has_worked_pages_for_a_monitor_that_is_always_challenged() {
+    for fleet in fleets() {
+        let setup = Setup {
+            login: Login::Challenged,
+            ..fleet
+        };
+        let twice = [
+            (300, Issuer(false)),
+            (600, Issuer(true)),
+            (1500, Issuer(false)),
+            (600, Issuer(true)),
+        ];
+        let text = messages(setup, &twice);
+        assert_eq!(play(setup, &twice).pages(PagerDuty(0)), 2, "{text}");
+        assert!(text.contains("Users cannot log in to srv0"), "{text}");
+
+        let restart = [(300, Issuer(false)), (40, Issuer(true))];
+        assert_eq!(play(setup, &restart).pages(PagerDuty(0)), 0, "{setup:?}");
+    }
+}
+
+#[test]
 fn an_issuer_may_fail_for_under_45_s() {
     for setup in setups() {
         for (start, seconds) in [(300, 20), (300, 44), (325, 44)] {

@@ -107,6 +107,11 @@ impl World {
         } else {
             flaws::resolve(&seen, self.truth.monitors[monitor].breakage)
         };
+        let target = self.truth.monitors[monitor].target;
+        let eras = crate::eras::check(&mut seen, target, &mut self.rng);
+        // The checks of an era are probes too.
+        self.truth.monitors[monitor].failed_probes +=
+            u32::from(target == Target::LegacyFailing(100));
         let (prober, took) = (&mut self.probers[monitor][agent], seen.took);
         if ask.is_none() {
             (prober.probed_at, prober.busy_until) = (now, now + took);
@@ -120,6 +125,7 @@ impl World {
             is_extra,
             host,
             measurements,
+            eras,
             self_test: self.self_test(agent, &seen),
             seen,
         };
@@ -226,6 +232,7 @@ impl World {
                 ..HostFacts::default()
             },
             measurements: Measurements::default(),
+            eras: None,
             self_test: self.self_test(agent, &seen),
             seen,
         };

@@ -164,8 +164,8 @@ impl World {
             let server = &self.truth.monitors[index];
             let failing = match server.login {
                 Login::Tokens => Target::LockedOut(401),
-                Login::Checked => Target::LoginFailing,
-                Login::None | Login::Challenged => continue,
+                Login::Checked | Login::Challenged => Target::LoginFailing,
+                Login::None => continue,
             };
             let (from, to) = if works {
                 (failing, Target::Healthy)

@@ -5,44 +5,68 @@ use probe::internal::OtherEra;
 use rpc::internal::v1;
 
 use super::{Cause, Core, FinishedProbe, now};
+use crate::record::micros;
 
 impl Core {
     /// Records the probe's check of the other era, and adds any known fault of that era to its report.
     pub(super) fn apply_other_era(&mut self, done: &mut FinishedProbe) {
         let (item, report) = (&done.item, &mut done.report);
-        if !self.schedule.is_current(item) {
+        if !self.schedule.is_current(item) || report.outcome.reason().is_some() {
             return;
         }
-        if let Some((found, requests)) = done.other_era.take() {
-            if report.era == Some(Era::Legacy) && found == OtherEra::Works {
-                // The server has gained the modern era, which the next probe will negotiate.
-                self.eras.forget(item.url.as_url().as_str());
+        if let Some(era) = report.era {
+            self.memory.era_checks.handle_own_era(&item.monitor, era);
+        }
+        if let Some((mut found, requests)) = done.other_era.take() {
+            if let Some(era) = report.era {
+                found = self.track_modern_era(item, era, found);
+                // A server error counts only once its follow-up has repeated it.
+                let evidence = if matches!(found, OtherEra::ServerError(_)) {
+                    &OtherEra::Unknown
+                } else {
+                    &found
+                };
+                let checks = &mut self.memory.era_checks;
+                checks.queue(&item.monitor, era, evidence, done.started);
             }
             let own = report.steps.iter().map(|step| step.exchanges).sum();
             let checks = &mut self.memory.era_checks;
             checks.handle_check(&item.monitor, found, requests, own);
             checks.postpone_if_absent(&item.monitor, report.era, item.interval, now());
         }
-        if matches!(done.cause, Cause::Slot(_)) && report.outcome.reason().is_none() {
+        if matches!(done.cause, Cause::Slot(_)) {
             self.memory.era_checks.handle_success(&item.monitor, report);
+        }
+        if done.cause.runs_all_checks() {
+            self.start_era_follow_up(&item.monitor);
         }
 
         let checks = &self.memory.era_checks;
         let absent = checks.is_absent(&item.monitor).then_some(&OtherEra::Absent);
-        if let Some(state) = checks.fault(&item.monitor).or(absent)
-            && report.outcome.reason().is_none()
-        {
-            state.add_to(report, &item.spec.template.plan);
+        let plan = &item.spec.template.plan;
+        match checks.fault(&item.monitor).or(absent) {
+            Some(state) if report.era == Some(Era::Legacy) => state.add_to_legacy(report, plan),
+            Some(state) => state.add_to(report, plan),
+            None => {}
         }
     }
 
-    /// Marks the record of a successful probe while a difference between the eras is undecided.
-    pub(super) fn attach_era_difference(&self, record: &mut v1::Record, report: &Report) {
-        if let Some(v1::record::Kind::Outcome(outcome)) = &mut record.kind
-            && report.outcome.reason().is_none()
-        {
-            let checks = &self.memory.era_checks;
-            outcome.is_era_difference_undecided = checks.is_undecided(&outcome.monitor_id);
+    /// Adds the new checks of the other era to the record of a successful probe, and marks it while
+    /// a difference between the eras is undecided. A failed probe discards the checks.
+    pub(super) fn attach_era_checks(&mut self, record: &mut v1::Record, report: &Report) {
+        let Some(v1::record::Kind::Outcome(outcome)) = &mut record.kind else {
+            return;
+        };
+        let checks = &mut self.memory.era_checks;
+        let unreported = checks.take_unreported(&outcome.monitor_id);
+        if report.outcome.reason().is_some() {
+            return;
+        }
+
+        outcome.is_era_difference_undecided = checks.is_undecided(&outcome.monitor_id);
+        for (began, mut check) in unreported {
+            check.started_at_us = micros(self.clock.since_boot(began));
+            outcome.era_checks.push(check);
         }
     }
 

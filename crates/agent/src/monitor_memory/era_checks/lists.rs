@@ -45,6 +45,8 @@ impl ListHistory {
             }
             OtherEra::Unknown
             | OtherEra::TimedOut(_)
+            | OtherEra::Late(_)
+            | OtherEra::ServerError(_)
             | OtherEra::Broken(_)
             | OtherEra::HasMoreTools(_) => found,
         };

@@ -207,6 +207,7 @@ impl World {
                 for (seen, addresses) in prober.backlog.drain(..) {
                     let result = ProbeResult {
                         agent,
+                        eras: None,
                         seen: &seen,
                         http_status: None,
                         host: verdict::internal::HostFacts::default(),

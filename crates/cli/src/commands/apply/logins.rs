@@ -14,9 +14,9 @@ const CONCURRENCY: usize = 8;
 
 /// Sets `login_check` for each monitor without a credential whose server asks this host for an OAuth login.
 pub(super) async fn detect(api: &Options, changes: &mut [Change]) -> Result<(), api::Error> {
-    let undecided = changes.iter_mut().filter(|it| {
-        !it.spec.options.login_check && it.spec.secrets().is_empty() && !it.spec.has_credential()
-    });
+    let undecided = changes
+        .iter_mut()
+        .filter(|it| it.spec.watches_login() && it.spec.secrets().is_empty());
     let mut results = stream::iter(undecided)
         .map(|it| decide(api, it))
         .buffer_unordered(CONCURRENCY);
@@ -29,8 +29,8 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
         .await?
         .and_then(|it| it.definition());
     // A server that is down, or has lost its protection, must keep its check.
-    if stored.is_some_and(|it| it.options.login_check && it.url == spec.url) {
-        spec.options.login_check = true;
+    if stored.is_some_and(|it| it.options.always_checks_login() && it.url == spec.url) {
+        spec.options.login_check = Some(true);
         return Ok(());
     }
     let mut trial = spec.clone();
@@ -40,7 +40,7 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
         .map(|it| it.report)
     {
         Ok(report) if is_advertised(&report) => {
-            spec.options.login_check = true;
+            spec.options.login_check = Some(true);
             style::eprint(&format!(
                 "{id}: only the login will be checked; to monitor the tools, apply it with \
                  authorization.grant set to token_set, and run `parallax auth login --monitor {id}`\n"

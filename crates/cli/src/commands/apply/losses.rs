@@ -142,7 +142,7 @@ fn field_name(pointer: &str) -> String {
 /// the other definitions.
 ///
 /// # Errors
-/// Fails if the person declines, or if nobody can be asked about a secret.
+/// Fails if the person declines, or if a secret would be lost and there is no terminal.
 pub(super) async fn confirm(
     args: &ApplyArgs,
     changes: &[Change],

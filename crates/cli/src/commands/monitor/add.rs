@@ -109,12 +109,7 @@ pub(super) async fn add(mut args: AddArgs) -> Result<(), Error> {
         review(&trial.report, &id, &mut spec)?;
         let canvas = Canvas::for_stdout(When::Auto);
         if trial.tools.suggestions.is_some() || spec.calls.len() == 1 {
-            advice = human::next_command::for_monitor(
-                &trial.tools,
-                &id,
-                spec.options.fail_on_error_result,
-                canvas,
-            );
+            advice = human::next_command::for_monitor(&trial.tools, &id, canvas);
         }
     }
 
@@ -291,8 +286,10 @@ fn review(report: &Report, id: &MonitorId, spec: &mut MonitorDefinition) -> Resu
             "to monitor the server's tools, add it with --login, or later run `parallax auth login \
              --monitor {id} --replace-credential`\n"
         ));
-        spec.options.login_check = offer_login_check(id);
-        is_failing &= !spec.options.login_check;
+        if spec.watches_login() && offer_login_check(id) {
+            spec.options.login_check = Some(true);
+            is_failing = false;
+        }
     }
     if cold_start::needs_longer_timeouts(report, spec) && offer_longer_timeouts(id) {
         cold_start::lengthen(spec.spec_mut());
@@ -308,11 +305,12 @@ fn review(report: &Report, id: &MonitorId, spec: &mut MonitorDefinition) -> Resu
 
 /// Returns whether a person at a terminal accepts the check. Others learn how to turn it on.
 fn offer_login_check(id: &MonitorId) -> bool {
-    let is_accepted = prompt::confirm("The server needs a login. Check that users can log in?");
+    let is_accepted =
+        prompt::confirm("The server needs a login. Check only that users can log in?");
     if !is_accepted {
         style::eprint(&format!(
-            "the server needs a login; to check that users can log in, run `parallax monitor edit \
-             {id} --login-check`\n"
+            "the monitor pages if the login breaks, and warns that it has no credential; to check only \
+             the login, without that warning, run `parallax monitor edit {id} --login-check`\n"
         ));
     }
     is_accepted

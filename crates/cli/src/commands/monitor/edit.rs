@@ -30,7 +30,7 @@ Without an option that changes a field, the command opens $VISUAL, $EDITOR or vi
 Examples:
   parallax monitor edit docs
   parallax monitor edit docs --interval 30s --label team=search --unset regions
-  parallax monitor edit docs --call list_orders --fail-on-error-result --try
+  parallax monitor edit docs --call list_orders --try
   parallax monitor edit --with-label env=dev --interval 5m")]
 pub(super) struct EditArgs {
     /// Names of the monitors

@@ -59,9 +59,6 @@ pub(super) async fn run(
         return Ok(String::new());
     }
     Ok(output::escape_message(next_command::for_monitor(
-        &details,
-        id,
-        spec.options.fail_on_error_result,
-        canvas,
+        &details, id, canvas,
     )))
 }

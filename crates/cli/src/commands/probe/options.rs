@@ -8,12 +8,14 @@ use crate::monitor_file;
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct OptionArgs {
-    /// Fail if a tool's result is plainly an error, although it does not set isError
-    #[arg(long, help_heading = "Expectations")]
-    fail_on_error_result: bool,
-    /// Check that a new user can begin a login. Without a credential, a 401 is then expected
-    #[arg(long, help_heading = "Expectations")]
-    login_check: bool,
+    /// Fail for every result that reads like an error, or with =false for none. By default, a result that is
+    /// only degraded or has the asserted content passes, and a monitor fails only once its call has worked
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true, help_heading = "Expectations")]
+    fail_on_error_result: Option<bool>,
+    /// Check that a new user can begin a login. Without a credential, a 401 is then expected. With =false, a
+    /// monitor without a credential does not check its login
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true, help_heading = "Expectations")]
+    login_check: Option<bool>,
     /// Report the server as degraded if this application has a known problem with its tools: claude,
     /// gemini, openai or vscode. With claude, a public name must also work over IPv4 and have no private
     /// address. Repeatable

@@ -27,7 +27,7 @@ const OMITTED: [&str; 5] = [
 ];
 
 /// The options that the command for a monitor does not repeat either.
-const OMITTED_FROM_MONITOR: [&str; 4] = ["color", "fail-on-error-result", "output", "show-result"];
+const OMITTED_FROM_MONITOR: [&str; 3] = ["color", "output", "show-result"];
 
 /// The variables in a suggested command, each with a description of its value.
 type Variables = BTreeMap<String, String>;
@@ -145,6 +145,7 @@ fn without_secret(arg: &Arg, value: &str, variables: &mut Variables) -> Option<S
         None if is_private => Some(url_variable(variables).to_owned()),
         None => shell::quote(value),
         Some(flag) if !arg.get_action().takes_values() => Some(format!("--{flag}")),
+        Some(flag) if arg.is_require_equals_set() => shell::quote(&format!("--{flag}={value}")),
         Some("header") => shell::option("header", &header(value, variables)?),
         Some(flag @ ("call" | "arg")) => arguments(flag, value, variables),
         Some("assert") => shell::option("assert", value),

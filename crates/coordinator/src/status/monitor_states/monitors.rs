@@ -11,6 +11,7 @@ use model::{Monitor, MonitorId};
 use verdict::{Evaluator, Ms};
 
 use super::interner::Interner;
+use super::regressions::Regressions;
 use super::work::Work;
 use super::{Region, SmallMap, backlog, contract};
 use crate::fleet::regions::RegionFilter;
@@ -52,6 +53,7 @@ pub(super) struct MonitorEntry {
     /// `None` unless a probe has failed recently.
     pub(super) failures: Option<Box<crate::status::failures::Examples>>,
     pub(super) results: ResultHistory,
+    pub(super) regressions: Regressions,
     /// The generation for which the verdict rests on the baselines, if it does.
     pub(super) slow_generation: Option<u64>,
     /// The summary that the table has.
@@ -87,6 +89,7 @@ impl MonitorEntry {
             backlog: backlog::MonitorBacklog::default(),
             failures: None,
             results: ResultHistory::default(),
+            regressions: Regressions::default(),
             slow_generation: None,
             published: None,
             since_wall: Ms::MAX,

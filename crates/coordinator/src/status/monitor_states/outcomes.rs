@@ -69,6 +69,7 @@ impl MonitorStates {
         entry.record_results(context, record, seen.began);
         entry.record_calls(&mut state.tool_baselines, context, record, &seen);
         (seen.edge, seen.instance) = names;
+        entry.regressions.apply(record, &mut seen);
         let agent = &context.identity.agent;
         let has_new_drift = entry.add_known_faults(agent, record, &mut seen.outcome);
         let result = ProbeResult {
@@ -77,6 +78,7 @@ impl MonitorStates {
             http_status: http_status(record),
             host: host_facts(record, began),
             addresses: address_report::of(record, &seen),
+            eras: super::era_report::of(record, &seen),
             timing: Some(timing(record)),
             is_extra: gate_slots::is_extra(record.slot),
             is_complete: record.is_complete,

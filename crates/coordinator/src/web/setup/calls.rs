@@ -135,17 +135,13 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
         NEW_ASSERTIONS.declare(form, &[], &mut remaining);
     }
     if !called.is_empty() || !stored.is_empty() {
-        // A monitor's first call pages for errors, unless the person clears the box.
-        if stored.is_empty() && !form.values.has(SHOWS_FAILS_ON_ERRORS) {
-            form.values.set(FAILS_ON_ERRORS, "true");
-        }
         declare_error_results(form);
     }
 }
 
 fn declare_error_results(form: &mut Form<'_>) {
-    let check = Input::Checks(options([("true", "Page me for them")]));
-    let hint = "Otherwise they only warn.";
+    let check = Input::Checks(options([("true", "Page me for all of them")]));
+    let hint = "By default they page once the call has worked, and warn until then.";
     form.row([field(
         FAILS_ON_ERRORS,
         "Results that read like errors",
@@ -160,7 +156,16 @@ fn declare_error_results(form: &mut Form<'_>) {
 /// Applies the choice about results that read like errors, if the form had it.
 pub(super) fn apply_error_results(form: &Form<'_>, options: &mut MonitorOptions) {
     if form.values.has(SHOWS_FAILS_ON_ERRORS) || form.values.has(FAILS_ON_ERRORS) {
-        options.fail_on_error_result = form.get(FAILS_ON_ERRORS) == "true";
+        options.fail_on_error_result = choice(form, FAILS_ON_ERRORS, options.fail_on_error_result);
+    }
+}
+
+/// Reads the checkbox of an option that has a default beside true and false. A cleared box keeps a stored false.
+pub(super) fn choice(form: &Form<'_>, name: &str, stored: Option<bool>) -> Option<bool> {
+    if form.get(name) == "true" {
+        Some(true)
+    } else {
+        stored.filter(|is_on| !is_on)
     }
 }
 

@@ -53,10 +53,10 @@ impl Stored {
         );
         values.add("interval", spec.interval.to_string());
         values.add("labels", joined_pairs(&spec.labels));
-        if spec.options.login_check {
+        if spec.options.always_checks_login() {
             values.add("login_check", "true");
         }
-        if spec.options.fail_on_error_result {
+        if spec.options.always_fails_on_error_result() {
             values.add(calls::FAILS_ON_ERRORS, "true");
         }
         if spec.options.widgets {
@@ -219,7 +219,7 @@ fn read(
     spec.interval = form.read("interval")?.unwrap_or(defaults.interval);
     form.update_pairs("labels", &mut spec.labels)?;
     spec.options.display_name = form.text("display_name");
-    spec.options.login_check = form.get("login_check") == "true";
+    spec.options.login_check = calls::choice(form, "login_check", spec.options.login_check);
     spec.options.widgets = form.get("widgets") == "true";
     spec.calls = calls::read(form, &spec.calls)?;
     calls::apply_error_results(form, &mut spec.options);

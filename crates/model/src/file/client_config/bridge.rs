@@ -62,7 +62,7 @@ pub(super) fn read<'a>(
         Ok((name, value))
     };
     Ok(Remote {
-        has_login: super::server::has_login(server),
+        login_check: super::server::login_check(server),
         omitted: omitted(server, placeholders.environment, &words),
         url: placeholders.translate(&url)?,
         headers: headers

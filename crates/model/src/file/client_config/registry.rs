@@ -85,7 +85,7 @@ fn remote(remote: &Node, placeholders: Placeholders<'_>) -> Result<Remote, Skip>
     }
     Ok(Remote {
         omitted: Vec::new(),
-        has_login: false,
+        login_check: None,
         url,
         headers,
     })

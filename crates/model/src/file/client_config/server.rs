@@ -90,29 +90,30 @@ pub(super) fn read(server: &Node, placeholders: Placeholders<'_>) -> Result<Remo
         url,
         headers,
         omitted: omitted(server),
-        has_login: has_login(server),
+        login_check: login_check(server),
     })
 }
 
-/// Returns whether an entry asks for a login check, or has OAuth settings that rely on discovery
+/// Returns the entry's own `login_check`, or `true` if it has OAuth settings that rely on discovery
 /// and no headers.
-pub(super) fn has_login(server: &Node) -> bool {
+pub(super) fn login_check(server: &Node) -> Option<bool> {
     let word = |path: &[&str]| Some(trim(&server.at(path)?.written()?).to_ascii_lowercase());
     if let Some(choice) = word(&["login_check"]) {
-        return choice == "true";
+        return Some(choice == "true");
     }
     if HEADER_FIELDS.iter().any(|it| server.get(it).is_some()) {
-        return false;
+        return None;
     }
     let settings = server.get("oauth").and_then(Node::as_map);
     // A client that is given its endpoints needs no metadata, so the server may have none.
     let is_endpoint =
         |name: &String| ["authorizationUrl", "authServerMetadataUrl"].contains(&name.as_str());
-    settings.is_some_and(|it| !it.keys().any(is_endpoint))
+    let has_oauth = settings.is_some_and(|it| !it.keys().any(is_endpoint))
         && word(&["oauth", "enabled"]).as_deref() != Some("false")
         || word(&["oauth"]).as_deref() == Some("true")
         || word(&["auth"]).as_deref() == Some("oauth")
-        || server.at(&["auth", "CLIENT_ID"]).is_some()
+        || server.at(&["auth", "CLIENT_ID"]).is_some();
+    has_oauth.then_some(true)
 }
 
 /// Returns the JSON Pointers of the fields that may hold a credential and are not imported.

@@ -277,6 +277,7 @@ fn paused_calls_do_not_show_that_an_earlier_call_works() {
         };
         let result = ProbeResult {
             agent: "agent-0",
+            eras: None,
             seen: &seen,
             http_status: None,
             host: crate::internal::HostFacts::default(),

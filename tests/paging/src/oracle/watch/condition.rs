@@ -32,7 +32,7 @@ pub(super) const fn condition(target: Target, connected: u8) -> Condition {
         | Target::Unavailable
         | Target::LockedOut(_) => Condition::Down(Scope::Server),
         Target::ToolFailing => Condition::Down(Scope::Tool),
-        Target::Failing(_) => Condition::Impaired(Scope::Server),
+        Target::Failing(_) | Target::LegacyFailing(100..) => Condition::Impaired(Scope::Server),
         // The only connected agent cannot tell a regional fault from an outage.
         Target::Regional if connected <= 1 => Condition::Impaired(Scope::Server),
         Target::Regional
@@ -41,6 +41,7 @@ pub(super) const fn condition(target: Target, connected: u8) -> Condition {
         | Target::Refusing(_)
         | Target::Slow
         | Target::LegacyBroken
+        | Target::LegacyFailing(_)
         | Target::SignUpBroken
         | Target::Unprotected
         | Target::Reworded => Condition::Impaired(Scope::Nothing),

@@ -68,7 +68,8 @@ fn declare_login(form: &mut Form<'_>, stored: Option<&MonitorDefinition>) {
     .is_folded = !is_needed;
     credential::declare(form, stored);
     let check = Input::Checks(options([("true", "Check the login")]));
-    let hint = "Checks that a new user can begin a login. This needs no credential.";
+    let hint =
+        "Checks that a new user can begin a login. Without a credential, a 401 then counts as up.";
     form.row([field("login_check", "OAuth", check, hint)]);
 }
 

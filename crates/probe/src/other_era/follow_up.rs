@@ -1,0 +1,80 @@
+//! Checks an era again after a server error or a timeout, to find out whether no client can use it.
+
+use std::time::Duration;
+
+use dial::Dialer;
+use dial::internal::RebindingGuard;
+use mcp::internal::Depth;
+use model::{Era, EraPolicy, Report};
+use tokio_util::sync::CancellationToken;
+
+use super::{BRIEF_REQUESTS, OtherEra, legacy_faults, modern_era, read_lists};
+use crate::Job;
+
+/// How long clients wait for an answer.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often one step must get a server error. With one bad replica of three, a session of several
+/// requests usually fails, but rarely at the same step each time.
+const ATTEMPTS: usize = 4;
+
+/// Connects in `era` and reads the lists, with a client's timeout instead of the monitor's.
+///
+/// Returns [`OtherEra::ServerError`] only if every attempt fails at the same step, and
+/// [`OtherEra::TimedOut`] only if a request gets no answer. Such a request is not repeated.
+pub async fn follow_up_era(
+    dialer: &Dialer,
+    job: &Job,
+    era: Era,
+    cancel: &CancellationToken,
+) -> OtherEra {
+    let dialer = &RebindingGuard::attach(dialer);
+    let usual_timeout = job.plan.step_timeout;
+    let mut job = Box::new(job.clone());
+    job.plan.step_timeout = usual_timeout.max(CLIENT_TIMEOUT);
+    job.plan.total_timeout = job.plan.step_timeout * (BRIEF_REQUESTS + 1);
+    let policy = match era {
+        Era::Legacy => EraPolicy::Legacy,
+        Era::Modern => EraPolicy::Modern,
+    };
+
+    let mut state = OtherEra::Unknown;
+    for _ in 0..ATTEMPTS {
+        let timeout = job.plan.total_timeout;
+        let Some(read) = read_lists(dialer, &job, policy, timeout, Depth::Brief, cancel).await
+        else {
+            return OtherEra::Unknown;
+        };
+        let report = &read.survey.report;
+        let found = match era {
+            Era::Legacy => legacy_faults::judge(report, false, &job.plan),
+            Era::Modern => modern_era::judge(report),
+        };
+
+        if found == OtherEra::Works {
+            return late_answer(report, usual_timeout).unwrap_or(found);
+        }
+        let OtherEra::ServerError(failure) = found else {
+            return found;
+        };
+        if state
+            .failure()
+            .is_some_and(|last| last.step != failure.step)
+        {
+            return OtherEra::Broken(failure.cause);
+        }
+        state = OtherEra::ServerError(failure);
+    }
+    state
+}
+
+/// Returns the fault of a check in which an answer took longer than `timeout`.
+fn late_answer(report: &Report, timeout: Duration) -> Option<OtherEra> {
+    let slowest = report.steps.iter().max_by_key(|step| step.total_us)?;
+    let took = Duration::from_micros(slowest.total_us);
+    (took > timeout).then(|| {
+        let (step, seconds) = (slowest.step, took.as_secs_f64());
+        OtherEra::Late(format!(
+            "{step}: the answer took {seconds:.1} s, which exceeds `step_timeout`"
+        ))
+    })
+}
