@@ -1,6 +1,7 @@
 //! Servers that offer both protocol eras, and serve only one of them.
 
 mod differences;
+mod follow_ups;
 
 use std::path::Path;
 use std::process::Command;

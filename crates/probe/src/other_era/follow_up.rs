@@ -13,9 +13,10 @@ use crate::Job;
 
 /// How long clients wait for an answer.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often one step must get a server error. With one bad replica of three, a session of several
-/// requests usually fails, but rarely at the same step each time.
-const ATTEMPTS: usize = 4;
+/// The sessions in which one step must get a server error. With one bad replica of three, a session of
+/// several requests usually fails, but rarely at the same step each time. Their lengths differ, because
+/// a round robin could otherwise give that replica the same step of each.
+const ATTEMPTS: [Depth; 4] = [Depth::Brief, Depth::Shifted, Depth::Brief, Depth::Brief];
 
 /// Connects in `era` and reads the lists, with a client's timeout instead of the monitor's.
 ///
@@ -31,17 +32,16 @@ pub async fn follow_up_era(
     let usual_timeout = job.plan.step_timeout;
     let mut job = Box::new(job.clone());
     job.plan.step_timeout = usual_timeout.max(CLIENT_TIMEOUT);
-    job.plan.total_timeout = job.plan.step_timeout * (BRIEF_REQUESTS + 1);
+    job.plan.total_timeout = job.plan.step_timeout * (BRIEF_REQUESTS + 2);
     let policy = match era {
         Era::Legacy => EraPolicy::Legacy,
         Era::Modern => EraPolicy::Modern,
     };
 
     let mut state = OtherEra::Unknown;
-    for _ in 0..ATTEMPTS {
+    for depth in ATTEMPTS {
         let timeout = job.plan.total_timeout;
-        let Some(read) = read_lists(dialer, &job, policy, timeout, Depth::Brief, cancel).await
-        else {
+        let Some(read) = read_lists(dialer, &job, policy, timeout, depth, cancel).await else {
             return OtherEra::Unknown;
         };
         let report = &read.survey.report;
