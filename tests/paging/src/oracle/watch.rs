@@ -281,7 +281,13 @@ impl Watch {
     fn update_flaps(&mut self, target: Target, now: Ms) {
         let is_by_chance = matches!(target, Target::Failing(_));
         let is_unproven = self.unsteady_at >= self.since && self.condition != Condition::Healthy;
-        if is_by_chance || is_unproven || matches!(target, Target::Slow | Target::Refusing(_)) {
+        if is_by_chance
+            || is_unproven
+            || matches!(
+                target,
+                Target::Slow | Target::Refusing(_) | Target::LegacyFailing(..100)
+            )
+        {
             self.unsteady_at = now;
         }
         if self.condition != Condition::Healthy && now > self.since + SHORT_RESTART * SECOND {

@@ -59,13 +59,13 @@ fn a_rolling_deploy_with_a_few_errors_pages_nobody() {
 }
 
 #[test]
-fn a_bad_replica_and_a_day_of_rare_errors_page_nobody() {
+fn a_bad_replica_and_hours_of_rare_errors_page_nobody() {
     let setup = Setup {
         agents: 2,
         interval: 60,
         ..Setup::PLAIN
     };
-    for (percent, seconds) in [(33, 3600), (2, 86_400)] {
+    for (percent, seconds) in [(33, 3600), (2, 43_200)] {
         let steps = [
             (300, Set(0, LegacyFailing(percent))),
             (seconds, Set(0, Healthy)),

@@ -180,6 +180,13 @@ fn era_that_never_worked_or_was_withdrawn_only_warns() {
 }
 
 #[test]
+fn first_success_of_an_era_does_not_make_its_earlier_failures_an_outage() {
+    let mut fleet = Fleet::new(3, MINUTE);
+    fleet.run(&[BROKEN; 10]);
+    assert!(!fleet.run(&[WORKS; 2]));
+}
+
+#[test]
 fn only_fresh_failures_in_a_row_at_one_step_count() {
     let other_step = Probe::Checks(EraFinding::Fails(Step::ToolsList));
     let refused = Probe::Checks(EraFinding::Other);
