@@ -69,8 +69,8 @@ fn render(report: &Recipients) -> String {
     let summary = prose(&report.summary);
     if report.outage.is_empty() {
         return format!(
-            "{summary}\nAdd a channel and a route that matches the monitor to your file, and run \
-             `parallax apply`.\n"
+            "{summary}\nTo be alerted, add a channel and a route that matches the monitor to your \
+             file, and run `parallax apply`.\n"
         );
     }
     let head = ["EVENT", "CHANNEL", "TYPE", "STATE", "ROUTE", "ESCALATION"];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api_types::Time;
 use api_types::failures::IncidentDetail;
-use api_types::incidents::{Incident, IncidentState, MemberState};
+use api_types::incidents::{Incident, IncidentSeverity, IncidentState, MemberState};
 use serde::{Deserialize, Serialize};
 
 use super::routing::{Audience, earliest, route_incident};
@@ -36,7 +36,7 @@ pub(super) struct Tracked {
     /// When the resolution was routed.
     pub(super) closed_at: Option<Ms>,
     /// Whether members that match no route go to the fallback channels. It is `false` for an incident
-    /// that was open under release 0.10.0 or earlier, because an upgrade must not alert by itself.
+    /// that was critical under release 0.10.0 or earlier, because an upgrade must not alert by itself.
     has_fallback: bool,
 }
 
@@ -168,6 +168,11 @@ impl Outbox {
             for thread in tracked.threads.values_mut() {
                 thread.is_settled = false;
             }
+        }
+        // A warning can stay open for months, and an outage that it turns into is a new one.
+        if incident.severity != IncidentSeverity::Critical && !tracked.has_fallback {
+            tracked.has_fallback = true;
+            self.dirty.insert(Key::Incident(id));
         }
         if incident
             .members

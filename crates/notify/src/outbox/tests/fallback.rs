@@ -85,3 +85,18 @@ fn an_incident_that_was_open_at_the_upgrade_has_no_fallback() {
     world.open(CRITICAL, &["crm"]);
     assert_eq!(notified(&world), ["slack"]);
 }
+
+#[test]
+fn a_warning_that_was_open_at_the_upgrade_has_a_fallback_once_it_is_critical() {
+    let mut world = World::new(&["a", "slack"], &[route("shop", &["a"])]);
+    let id = world.create(WARNING, &["docs"]);
+    let key = (Table::Incidents, format!("{id:020}"));
+    world.disk.insert(key, br#"{"threads":{}}"#.to_vec());
+    world.restart();
+    world.run(120);
+    assert!(notified(&world).is_empty());
+
+    world.set_severity(id, CRITICAL);
+    world.run(120);
+    assert_eq!(notified(&world), ["slack"]);
+}
