@@ -321,7 +321,7 @@ impl Core {
 
         // Failures and confirmations are urgent. A verdict waits for a confirmation, whatever its
         // outcome.
-        let is_failure = record::is_failure(&outcome);
+        let is_failure = record::is_failure(&outcome) || calls.have_erred(&readings);
         let seq = self.spool(item.lane, outcome, is_failure || !is_slot);
         if is_failure {
             let failure = Failure {

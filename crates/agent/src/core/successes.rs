@@ -43,6 +43,14 @@ struct Subject {
 #[derive(Default)]
 pub(super) struct WatchedCalls(Vec<Subject>);
 
+impl WatchedCalls {
+    /// Returns whether a call has returned an error. If another agent has seen that call work, the
+    /// coordinator counts the probe as a failure, which needs a self-test.
+    pub(super) const fn have_erred(&self, readings: &Readings) -> bool {
+        !self.0.is_empty() && !readings.judged_calls.erring.is_empty()
+    }
+}
+
 impl Successes {
     pub(super) fn restore(restored: &RestoredState) -> Self {
         let stored = restored.successes.iter();

@@ -90,7 +90,8 @@ impl Core {
             facts.has_failed_self_test = canaries.is_bad();
         }
 
-        let is_success = done.report.outcome.reason().is_none();
+        let is_success =
+            done.report.outcome.reason().is_none() && !done.calls.have_erred(&done.readings);
         let is_ordinary = is_success && self.stream.is_open() && !facts.has_failed_self_test;
         (!is_ordinary).then_some(facts)
     }

@@ -66,10 +66,12 @@ impl MonitorStates {
             return Ok(());
         };
         entry.note_failure(example, now);
-        entry.record_results(context, record, seen.began);
+        // An error that fails the probe needs no warning of its own.
+        if !entry.regressions.apply(record, &mut seen) {
+            entry.record_results(context, record, seen.began);
+        }
         entry.record_calls(&mut state.tool_baselines, context, record, &seen);
         (seen.edge, seen.instance) = names;
-        entry.regressions.apply(record, &mut seen);
         let agent = &context.identity.agent;
         let has_new_drift = entry.add_known_faults(agent, record, &mut seen.outcome);
         let result = ProbeResult {

@@ -13,8 +13,10 @@ use verdict::Seen;
 pub(super) struct Regressions(Vec<u64>);
 
 impl Regressions {
-    /// Learns from a record, and makes its result a failure if it has a known regression.
-    pub(super) fn apply(&mut self, record: &v1::ProbeOutcome, seen: &mut Seen) {
+    /// Learns from a record, and makes its result a failure if it has a known regression. Returns
+    /// `true` if it has changed the result.
+    pub(super) fn apply(&mut self, record: &v1::ProbeOutcome, seen: &mut Seen) -> bool {
+        let mut is_changed = false;
         for fault in WatchedFault::all_in(record) {
             let is_known = self.0.contains(&fault.subject);
             let is_usual = seen.outcome.reason().is_none() || is_challenge(&seen.outcome);
@@ -24,8 +26,10 @@ impl Regressions {
             } else if is_known && is_usual {
                 seen.outcome = Outcome::of_failure(fault.failure);
                 seen.tool = Some(fault.tool).filter(|tool| !tool.is_empty());
+                is_changed = true;
             }
         }
+        is_changed
     }
 }
 
