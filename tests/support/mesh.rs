@@ -262,6 +262,23 @@ impl Coordinator {
         wait::value(60, what, read, |last| condition(&last["agents"])).await;
     }
 
+    /// Waits until an edit, and not a recovery, has ended a monitor's part in a critical incident.
+    pub async fn until_closed_by_edit(&self, monitor: &str) {
+        let path = "/api/v1/incidents?severity=critical";
+        let read = async || self.call("GET", path, "").await.json();
+        let is_closed = |list: &Value| {
+            let incidents = list["incidents"].as_array().into_iter().flatten();
+            let mut members = incidents
+                .filter_map(|it| it["members"].as_array())
+                .flatten();
+            members.any(|member| {
+                let summary = member["summary"].as_str().unwrap_or_default();
+                member["monitor"] == monitor && summary.contains("edited")
+            })
+        };
+        wait::value(180, "the closure", read, is_closed).await;
+    }
+
     /// Waits until an agent is connected.
     pub async fn until_connected(&self, agent: &str) {
         let is_connected = |a: &Value| a["id"] == agent && a["connected"] == true;

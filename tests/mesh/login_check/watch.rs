@@ -3,7 +3,7 @@
 use model::internal::Usage;
 use model::{Outcome, Reason, Step};
 use probe::internal::{Template, WatchedLogin};
-use serde_json::{Value, json};
+use serde_json::json;
 use support::mesh::{Agent, Coordinator};
 use tokio_util::sync::CancellationToken;
 
@@ -101,10 +101,12 @@ async fn a_login_that_dies_during_a_restart_of_the_agent_is_an_outage() {
     let (site, issuer) = pair().await;
     let (broken, never) = pair().await;
     never.set(SERVER, 502, "");
-    let spec = |site: &Site, login_check: Value| json!({ "url": site.url(), "era": "modern", "interval": "10s", "login_check": login_check });
-    coordinator.put("docs", &spec(&site, Value::Null)).await;
-    coordinator.put("off", &spec(&site, json!(false))).await;
-    coordinator.put("never", &spec(&broken, Value::Null)).await;
+    let spec = |site: &Site| json!({ "url": site.url(), "era": "modern", "interval": "10s" });
+    let mut off = spec(&site);
+    off["login_check"] = json!(false);
+    coordinator.put("docs", &spec(&site)).await;
+    coordinator.put("off", &off).await;
+    coordinator.put("never", &spec(&broken)).await;
     for name in ["docs", "off", "never"] {
         coordinator.until_verdict(name, "auth_walled").await;
     }
@@ -118,4 +120,7 @@ async fn a_login_that_dies_during_a_restart_of_the_agent_is_an_outage() {
     for name in ["off", "never"] {
         assert_eq!(coordinator.status(name).await["verdict"], "auth_walled");
     }
+
+    coordinator.put("docs", &off).await;
+    coordinator.until_closed_by_edit("docs").await;
 }

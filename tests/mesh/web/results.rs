@@ -123,9 +123,11 @@ async fn error_of_a_call_that_has_worked_pages_across_a_restart_until_the_call_i
     api(&coordinator, "PUT", "monitors/docs", spec.clone()).await;
     let mut ignoring = spec.clone();
     ignoring["ignore_warnings"] = json!(["error_results"]);
-    api(&coordinator, "PUT", "monitors/ignoring", ignoring).await;
-    coordinator.until_verdict("docs", "up").await;
-    coordinator.until_verdict("ignoring", "up").await;
+    api(&coordinator, "PUT", "monitors/ignoring", ignoring.clone()).await;
+    api(&coordinator, "PUT", "monitors/later", spec.clone()).await;
+    for name in ["docs", "ignoring", "later"] {
+        coordinator.until_verdict(name, "up").await;
+    }
 
     agent.stop().await;
     is_dead.store(true, Ordering::Relaxed);
@@ -134,9 +136,15 @@ async fn error_of_a_call_that_has_worked_pages_across_a_restart_until_the_call_i
     assert_eq!(status["scope"], "tool list_notes");
     assert_eq!(coordinator.status("ignoring").await["verdict"], "up");
 
+    coordinator.until_verdict("later", "outage").await;
+
+    // Neither an edit of the call nor an opt-out is a recovery.
     spec["calls"][0]["arguments"] = json!({ "folder": "old" });
     api(&coordinator, "PUT", "monitors/docs", spec).await;
-    coordinator.until_verdict("docs", "up").await;
+    api(&coordinator, "PUT", "monitors/later", ignoring).await;
+    for name in ["docs", "later"] {
+        coordinator.until_closed_by_edit(name).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

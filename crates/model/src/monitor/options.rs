@@ -236,6 +236,14 @@ impl MonitorOptions {
         fields
     }
 
+    /// Returns whether probes do and accept the same with both options.
+    #[must_use]
+    pub fn probes_like(&self, other: &Self) -> bool {
+        self.for_probe() == other.for_probe()
+            && self.login_check == other.login_check
+            && self.watches_results() == other.watches_results()
+    }
+
     /// Like [`Self::written`], with only the fields that an agent must apply. An agent need not know
     /// a check that is turned off.
     #[must_use]

@@ -75,7 +75,7 @@ impl Write {
         let (spec, options) = self.definition.clone().into_parts();
         let before = self.before.monitor.as_ref();
         before.is_some_and(|before| probe_hash(&before.spec) == probe_hash(&spec))
-            && self.before.options.for_probe() == options.for_probe()
+            && self.before.options.probes_like(&options)
     }
 
     /// Adds the entries that change to `entries`.
@@ -105,7 +105,7 @@ impl Registry {
             generations.push(monitor.generation);
             if !self.is_applied(&monitor) {
                 let applied = &self.assigner.assignments.options;
-                let is_edited = applied.get(monitor.id.as_str()).for_probe() != options.for_probe();
+                let is_edited = !applied.get(monitor.id.as_str()).probes_like(&options);
                 if is_edited {
                     self.credentials.record_access_edit(&monitor.id);
                 }

@@ -1,6 +1,7 @@
 //! What a transition must say about its episode, although maintenance or an edit has discarded the votes.
 
 use model::Outcome;
+use model::internal::login::is_challenge;
 use model::verdict::Verdict;
 
 use crate::current::implies_success;
@@ -52,8 +53,10 @@ impl Episode {
                 .filter(|observation| !observation.is_ok())
                 .map(|observation| (level, !observation.is_fail()))
         });
-        self.is_edited &=
-            seen.outcome == Outcome::Ok || error.is_none() && verdict != Verdict::Degraded;
+        // A challenge is the best answer that a monitor without a credential can get.
+        self.is_edited &= seen.outcome == Outcome::Ok
+            || is_challenge(&seen.outcome)
+            || error.is_none() && verdict != Verdict::Degraded;
         self.hidden.take_if(|run| match error {
             Some(kind) => kind != (run.level, run.is_refusal),
             None => found.get(run.level).is_none_or(Option::is_some),
@@ -83,13 +86,18 @@ impl Episode {
     pub(crate) fn follows_edit(&self, change: &Transition) -> bool {
         let is_repaired =
             VerdictCause::of(change.reason.as_deref()) == Some(VerdictCause::Recovered);
-        self.is_edited && (implies_success(change.verdict) || is_repaired)
+        self.is_edited && (may_end_fault(change.verdict) || is_repaired)
     }
 
     pub(crate) fn handle_transition(&mut self, change: &Transition) {
-        self.is_edited &= !implies_success(change.verdict);
+        self.is_edited &= !may_end_fault(change.verdict);
         self.has_fault = has_fault_after(self.has_fault, change);
     }
+}
+
+/// Whether a refusal ends a fault depends on the monitor's usual answer, which its assessment knows.
+const fn may_end_fault(verdict: Verdict) -> bool {
+    implies_success(verdict) || matches!(verdict, Verdict::AuthWalled)
 }
 
 /// A refusal is not such a fault, because an edit is how a monitor's access recovers.
