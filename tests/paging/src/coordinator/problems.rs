@@ -41,9 +41,7 @@ impl Coordinator {
             };
             findings.inputs.contracts.insert(monitor.name.clone(), list);
         }
-        if truth.setup.is_measured {
-            self.add_measurements(&mut findings.inputs, truth, now);
-        }
+        self.add_measurements(&mut findings.inputs, truth, now);
 
         let is_troubled =
             |it: &&Monitor| matches!(credential(it, now), Credential::IssuerDown { .. });
@@ -68,7 +66,9 @@ impl Coordinator {
                 let hosting = hosting(truth, index);
                 let network = NetworkState { findings, hosting };
                 inputs.network.insert(monitor.name.clone(), network);
-                flaws::add_inputs(inputs, monitor, verdict, now);
+                if truth.setup.is_measured {
+                    flaws::add_inputs(inputs, monitor, verdict, now);
+                }
             }
         }
     }
