@@ -170,10 +170,7 @@ impl Outbox {
             }
         }
         // A warning can stay open for months, and an outage that it turns into is a new one.
-        if incident.severity != IncidentSeverity::Critical && !tracked.has_fallback {
-            tracked.has_fallback = true;
-            self.dirty.insert(Key::Incident(id));
-        }
+        tracked.has_fallback |= incident.severity != IncidentSeverity::Critical;
         if incident
             .members
             .iter()
