@@ -70,6 +70,7 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
             .collect(),
         watches_results: definition.options.watches_results(),
         watches_login: definition.watches_login(),
+        trial_of: String::new(),
     }
 }
 

@@ -22,6 +22,7 @@ use rpc::limits;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
+use super::successes::WatchedCalls;
 use super::{Core, now};
 use crate::item;
 use crate::metrics::ProbeCause;
@@ -53,6 +54,9 @@ pub(super) struct FinishedProbe {
     requester: Option<Requester>,
     report: Report,
     tools: TrialTools,
+    calls: WatchedCalls,
+    /// The positions of the calls that gave a sound result.
+    sound_calls: Vec<usize>,
 }
 
 /// The JSON of a reply.
@@ -73,6 +77,8 @@ struct Run {
 
 /// A validated on-demand request.
 struct ParsedRequest {
+    /// The monitor that the probe tries. Empty for none.
+    monitor: String,
     template: Template,
     /// Whether the request has neither credentials, headers nor network overrides, and so reaches the target
     /// like any unauthenticated client.
@@ -173,6 +179,8 @@ impl Core {
             is_awaited: true,
         };
         let extras = self.logins.share(&template.extras, false).with_other_era();
+        let item = self.schedule.items.get(&parsed.monitor);
+        let calls = item.map(|item| self.successes.of_trial(item, &template));
         let task = self.on_demand.probes.spawn(async move {
             let Surveyed {
                 survey, readings, ..
@@ -190,6 +198,8 @@ impl Core {
                 requester,
                 report,
                 tools: offered,
+                calls: calls.unwrap_or_default(),
+                sound_calls: readings.judged_calls.sound,
             }
         });
         self.metrics.started(ProbeCause::OnDemand);
@@ -209,6 +219,11 @@ impl Core {
         {
             self.origins
                 .handle_rate_limit(requester, &ended.report, BACKOFF, now());
+        }
+        if let Ok((_, ended)) = &ended {
+            let disk = self.persistence.disk();
+            self.successes
+                .handle_trial(&ended.calls, &ended.sound_calls, disk);
         }
         let Some(run) = self.on_demand.running.remove(&id) else {
             return;
@@ -258,6 +273,7 @@ fn read(request: &v1::OnDemandRequest) -> Result<ParsedRequest, ConvertError> {
     let overrides = [&spec.sni, &spec.host_header, &spec.ca, &spec.client_cert];
     let has_overrides = !spec.connect_to.is_empty() || overrides.iter().any(|it| it.is_some());
     Ok(ParsedRequest {
+        monitor: probe.trial_of.clone(),
         is_anonymous: !has_overrides && template.headers().is_empty(),
         is_renewed: !probe.access_token.is_empty(),
         template,

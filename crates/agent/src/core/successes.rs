@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use mcp::ToolCall;
 use mcp::internal::ErrorRule;
 use model::{Failure, Phase, Reason, Step};
-use probe::internal::{Extras, Readings, WatchedLogin};
+use probe::internal::{Extras, Readings, Template, WatchedLogin};
 use rpc::internal::{MAX_WATCHED_FAULTS, WatchedFault, v1};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
@@ -99,6 +99,31 @@ impl Successes {
         let subjects = Vec::from_iter(calls.iter().map(|call| self.subject(item, Some(call))));
         positions.extend((0..subjects.len()).filter(|position| subjects[*position].has_worked));
         WatchedCalls(subjects)
+    }
+
+    /// Returns the calls of an on-demand probe, if it reaches the server of `item` with the same headers.
+    pub(super) fn of_trial(&self, item: &Item, trial: &Template) -> WatchedCalls {
+        let scheduled = &item.spec.template;
+        if trial.plan.url != item.url
+            || trial.network.connect_to != scheduled.network.connect_to
+            || trial.headers() != scheduled.headers()
+        {
+            return WatchedCalls::default();
+        }
+        let calls = trial.plan.calls.iter();
+        WatchedCalls(calls.map(|call| self.subject(item, Some(call))).collect())
+    }
+
+    /// Records the calls of a trial that have worked. The monitor's next probe may be an interval away.
+    pub(super) fn handle_trial(
+        &mut self,
+        calls: &WatchedCalls,
+        sound: &[usize],
+        disk: Option<&Disk>,
+    ) {
+        for call in sound.iter().filter_map(|position| calls.0.get(*position)) {
+            self.keep(call.hash, disk);
+        }
     }
 
     /// Records what has worked in a probe, and adds what has not to its record.

@@ -73,7 +73,8 @@ impl OnDemandRunner {
         for location in available.filter_map(|choice| choice.agent.as_ref()) {
             DisclosureLog::record_one(&self.store, &location.agent, &item).await?;
         }
-        let encoded = item.probe.unwrap_or_default();
+        let mut encoded = item.probe.unwrap_or_default();
+        encoded.trial_of = item.monitor_id;
         if spec.authorization.is_some() && encoded.access_token.is_empty() {
             notes.push("The probe had no access token, because none has been obtained.".into());
         }
