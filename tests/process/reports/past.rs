@@ -87,11 +87,7 @@ async fn each_failure_gets_its_reason_also_after_a_restart() {
     for name in MONITORS {
         rig.put_at(&format!("monitors/{name}"), json!({ "url": format!("http://{address}/{name}"), "era": "legacy", "interval": "10s" })).await;
     }
-    rig.parallax("route add one --channel chat --monitor paged")
-        .await;
-    let nowhere = json!({ "match": { "monitors": ["no-route"] }, "channels": [] });
-    let response = rig.call("PUT", "routes/nowhere", &nowhere).await;
-    assert_eq!(response.status, 201, "{}", response.body);
+    add_routes(&rig).await;
     for name in MONITORS {
         rig.until(&format!("monitors/{name}/status"), 60, |status| {
             status["verdict"] == "up"
@@ -135,6 +131,14 @@ async fn each_failure_gets_its_reason_also_after_a_restart() {
     );
 
     assert_search(&rig).await;
+}
+
+async fn add_routes(rig: &Rig) {
+    rig.parallax("route add one --channel chat --monitor paged")
+        .await;
+    let nowhere = json!({ "match": { "monitors": ["no-route"] }, "channels": [] });
+    let response = rig.call("PUT", "routes/nowhere", &nowhere).await;
+    assert_eq!(response.status, 201, "{}", response.body);
 }
 
 async fn assert_search(rig: &Rig) {
