@@ -76,10 +76,11 @@ class Scene:
             base_url = f"http://{RECEIVER}/{name}"
             channels[f"{name}-pagerduty"] = {"type": "pagerduty", "routing_key": "0" * 32, "base_url": base_url}
 
+        route = {"match": {"monitors": list(self.monitors)}, "channels": list(channels)}
         return {
             "monitors": {monitor: {"url": url} | settings for monitor, url in self.monitors.items()},
             "channels": channels,
-            "routes": {name: {"match": {"monitors": list(self.monitors)}, "channels": list(channels)}},
+            "routes": {name: route} if self.story.has_route else {},
         }
 
     # Time
@@ -144,7 +145,7 @@ class Scene:
         for delivery in self.mesh.deliveries:
             if delivery.path == f"/{self.story.name}":
                 subject, _, change = delivery.body["type"].partition(".")
-                if subject == "incident":
+                if subject == "incident" and self._is_own(delivery.body["data"]):
                     found.append(Message(delivery.at - self.zero, change, delivery.body["data"]))
         return found
 
@@ -176,6 +177,10 @@ class Scene:
         """Returns the seconds of whole and partial outages, summed over the monitors."""
         reports = [self.mesh.api(f"report?monitor={monitor}")["monitors"][0] for monitor in self.monitors]
         return sum(report["outage_seconds"] + report["partial_outage_seconds"] for report in reports)
+
+    def _is_own(self, incident: Json) -> bool:
+        """Without routes, the webhook also receives the incidents of other stories."""
+        return self.story.has_route or any(monitor in self.monitors for monitor in incident["monitors"])
 
     def _alerts(self, severity: str) -> list[Message]:
         """Returns the first message of each alert."""

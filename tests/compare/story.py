@@ -39,6 +39,8 @@ class Story:
     ipv4_prefix: str = "10.50"
     # Adds a PagerDuty channel to the webhook.
     has_pagerduty: bool = False
+    # Without it, the story's channels get the default route. Such stories have their own wave.
+    has_route: bool = True
     # The second by which the story has ended, if that is later than `scene.END`.
     end: int = 0
     # The share of a wave that the story needs, as a multiple of an ordinary story's.

@@ -11,8 +11,13 @@ MAX_LOAD = 72
 def plan_waves(stories: Sequence[Story]) -> list[list[Story]]:
     """A wave lasts as long as its longest story, so the long stories are placed first and share one."""
     waves: list[list[Story]] = []
-    for story in sorted(stories, key=lambda story: (-story.end, story.load)):
-        if not waves or sum(other.load for other in waves[-1]) + story.load > MAX_LOAD:
+    for story in sorted(stories, key=lambda story: (not story.has_route, -story.end, story.load)):
+        if not waves or not fits(story, waves[-1]):
             waves.append([])
         waves[-1].append(story)
     return waves
+
+
+def fits(story: Story, wave: Sequence[Story]) -> bool:
+    """One route ends the default route for the whole mesh, so stories with and without routes stay apart."""
+    return story.has_route == wave[0].has_route and sum(other.load for other in wave) + story.load <= MAX_LOAD

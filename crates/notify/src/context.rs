@@ -47,6 +47,9 @@ pub(crate) struct Context {
     /// The monitors that the channel receives only because no route matched them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unmatched: Vec<String>,
+    /// See [`ChannelState::is_quiet`](crate::ChannelState).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_quiet: bool,
     /// Why an incident that is still open ends for this channel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) channel_ending: Option<Ending>,

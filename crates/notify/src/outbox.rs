@@ -16,6 +16,7 @@ pub(crate) mod ack_links;
 pub(crate) mod alarms;
 pub(crate) mod attempts;
 mod content;
+mod default_routes;
 mod deliveries;
 mod deploy_digests;
 mod digests;

@@ -123,6 +123,7 @@ pub(crate) fn initial_state(
             destination,
             mailed: state.mailed.clone(),
             pages: state.pages.clone(),
+            is_quiet: state.is_quiet,
             ..ChannelState::default()
         }
     }

@@ -44,6 +44,9 @@ pub struct ChannelState {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) announced: BTreeSet<u64>,
     pub(crate) pages: Pages,
+    /// Whether the message that is being sent is *quiet*: a warning that must not open an alert.
+    #[serde(skip)]
+    pub(crate) is_quiet: bool,
 }
 
 /// Identifies one request for attention, such as an opening or a rise in severity. The messages that
@@ -70,9 +73,24 @@ impl ChannelState {
         !self.is_open || self.pages.accepted != self.pages.current
     }
 
+    /// Returns whether a quiet message leaves an alert open. It ends a critical one, whose severity
+    /// has fallen.
+    pub(crate) fn keeps_alert(&self, change: Change) -> bool {
+        self.is_open && !self.is_critical && change != Change::Resolved
+    }
+
     /// Records that the destination accepted a message.
     pub(crate) fn accept(&mut self, event: &Event) {
-        if let Some((change, incident)) = event.incident() {
+        let Some((change, incident)) = event.incident() else {
+            return;
+        };
+        if self.is_quiet {
+            if !self.keeps_alert(change) {
+                self.is_open = false;
+                self.is_critical = false;
+                self.pages.held.clear();
+            }
+        } else {
             self.is_open = change != Change::Resolved;
             self.is_critical = incident.severity == IncidentSeverity::Critical;
             self.has_unsent_end = false;

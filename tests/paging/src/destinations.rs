@@ -67,6 +67,16 @@ impl Content {
         }
     }
 
+    fn of_pagerduty(payload: &Value) -> Self {
+        let details = payload["custom_details"].as_object().into_iter().flatten();
+        let facts = details.map(|(label, value)| format!("{label}: {}", text(value)));
+        Self {
+            start: time(&payload["timestamp"]),
+            is_critical: payload["severity"] == "critical",
+            ..Self::new(text(&payload["summary"]), facts)
+        }
+    }
+
     const fn include(&mut self, update: &Self) {
         self.monitors |= update.monitors;
         self.unseen |= update.unseen;
@@ -134,6 +144,8 @@ pub(crate) struct Service {
     pub(crate) destination: Destination,
     pub(crate) receiver: Receiver,
     pub(crate) alerts: Vec<Alert>,
+    /// PagerDuty's change events, which notify nobody.
+    pub(crate) changes: Vec<Content>,
     /// What has happened since the oracle last looked.
     pub(crate) notices: Vec<Notice>,
     /// When a request last got no successful response.
@@ -150,6 +162,7 @@ impl Service {
             destination,
             receiver: Receiver::Working,
             alerts: Vec::new(),
+            changes: Vec::new(),
             notices: Vec::new(),
             failed_at: None,
             has_failed_last: false,
@@ -241,13 +254,7 @@ impl Service {
         }
         match text(&body["event_action"]) {
             "trigger" => {
-                let details = payload["custom_details"].as_object().into_iter().flatten();
-                let facts = details.map(|(label, value)| format!("{label}: {}", text(value)));
-                let content = Content {
-                    start: time(&payload["timestamp"]),
-                    is_critical: payload["severity"] == "critical",
-                    ..Content::new(text(&payload["summary"]), facts)
-                };
+                let content = Content::of_pagerduty(payload);
                 match self.find(key) {
                     Some(alert) => {
                         alert.content.include(&content);
@@ -262,8 +269,7 @@ impl Service {
                 }
             }
             "resolve" => self.close(key, ""),
-            // A change event, which notifies nobody.
-            _ => {}
+            _ => self.changes.push(Content::of_pagerduty(payload)),
         }
         202
     }

@@ -100,7 +100,7 @@ pub(crate) struct Oracle {
 }
 
 /// Returns whether an outage of a monitor is routed to a channel at
-/// once. Without a route for incidents, every channel receives everything, except a chat that a
+/// once. Without a route for incidents, every channel receives it, except a chat that a
 /// route dedicates to gates.
 fn is_routed(truth: &Truth, monitor: usize, channel: Channel) -> bool {
     let has = |route: Route| truth.routes[route as usize];

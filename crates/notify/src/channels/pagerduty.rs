@@ -102,9 +102,17 @@ pub(crate) fn steps(
     state: &ChannelState,
 ) -> Vec<Step> {
     let event = event(notification, message);
-    let (path, bodies) = match &notification.event {
+    let (alerts, change_event) = match &notification.event {
+        Event::Incident { change, incident } if state.is_quiet => {
+            let alerts = earlier_alerts(*change, incident, state);
+            // An alert that is acknowledged or resolved already shows the change.
+            let is_shown = !alerts.is_empty()
+                && matches!(change, Change::Acknowledged | Change::Resolved)
+                && !state.is_critical;
+            (alerts, (!is_shown).then_some(event))
+        }
         Event::Incident { change, incident } => {
-            (ALERTS, alert(event, message, *change, incident, state))
+            (alert(event, message, *change, incident, state), None)
         }
         // Only an alert proves that the key works. It is resolved at once.
         Event::Test { .. } => {
@@ -113,18 +121,44 @@ pub(crate) fn steps(
                 trigger(event, message, &key, "info"),
                 action("resolve", &key),
             ];
-            (ALERTS, bodies.map(|body| (body, Effect::Nothing)).into())
+            (bodies.map(|body| (body, Effect::Nothing)).into(), None)
         }
         Event::Deploy { .. } | Event::Gate { .. } | Event::Digest { .. } => {
-            (CHANGES, vec![(event, Effect::Nothing)])
+            (Vec::new(), Some(event))
         }
     };
-    let step = |(mut body, effect): (Value, Effect)| {
+    let step = |path, mut body: Value, effect| {
         body["routing_key"] = spec.routing_key.expose().into();
         let url = format!("{}{path}", spec.base());
         Step { url, body, effect }
     };
-    bodies.into_iter().map(step).collect()
+    let alerts = alerts
+        .into_iter()
+        .map(|(body, effect)| step(ALERTS, body, effect));
+    let change_event = change_event.map(|body| step(CHANGES, body, Effect::Nothing));
+    alerts.chain(change_event).collect()
+}
+
+/// Returns what a quiet message does to the alerts that PagerDuty already has for its incident.
+fn earlier_alerts(
+    change: Change,
+    incident: &Incident,
+    state: &ChannelState,
+) -> Vec<(Value, Effect)> {
+    if !state.keeps_alert(change) {
+        let held = state.pages.held.iter();
+        held.map(|page| end(incident, *page)).collect()
+    } else if change == Change::Acknowledged {
+        let key = alert_key(incident, state.pages.accepted);
+        vec![(action("acknowledge", &key), Effect::Nothing)]
+    } else {
+        Vec::new()
+    }
+}
+
+fn end(incident: &Incident, page: Page) -> (Value, Effect) {
+    let body = action("resolve", &alert_key(incident, page));
+    (body, Effect::Ends(page))
 }
 
 fn alert(
@@ -163,16 +197,11 @@ fn alert(
         }
         ended.remove(current);
     }
-    let end = |page| {
-        (
-            action("resolve", &alert_key(incident, page)),
-            Effect::Ends(page),
-        )
-    };
     // Earlier pages end after a new one, so that the service is never without an alert. A retry starts
     // with them, or a rate limit could be used up by repeating the requests that have succeeded.
     let position = if state.is_new_page() { bodies.len() } else { 0 };
-    bodies.splice(position..position, ended.into_iter().map(end));
+    let ends = ended.into_iter().map(|page| end(incident, page));
+    bodies.splice(position..position, ends);
     bodies
 }
 

@@ -83,11 +83,12 @@ impl Outbox {
                 if let Some(thread) = tracked.and_then(|it| it.threads.get_mut(name)) {
                     state.clone_from(&thread.state);
                     // After a restart, the stored message shows that its page may have arrived.
-                    if !record.is_resend {
+                    if !record.is_resend && !message.context.is_quiet {
                         thread.state.pages.held.insert(record.page);
                     }
                 }
                 state.pages.current = record.page;
+                state.is_quiet = message.context.is_quiet;
                 dispatches.push(Dispatch {
                     channel: Arc::clone(&queue.channel),
                     notification: Arc::clone(&message.notification),
@@ -187,7 +188,7 @@ impl Outbox {
         }
         if outcome.is_success() {
             state.accept(event);
-        } else if (outcome.is_retry() || state.mailed.is_some()) && !is_resend {
+        } else if (outcome.is_retry() || state.mailed.is_some()) && !is_resend && !state.is_quiet {
             // Only a rejection shows that the message did not arrive.
             state.pages.held.insert(state.pages.current);
         }

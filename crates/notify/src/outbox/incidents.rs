@@ -266,7 +266,8 @@ impl Outbox {
     ) -> Option<Ms> {
         let (id, mut timer, mut whole) = (incident.id, None, BTreeSet::new());
         for (channel, thread) in &mut tracked.threads {
-            let mut audience = audiences.remove(channel);
+            let routed = audiences.remove(channel);
+            let mut audience = routed.or_else(|| self.former_audience(channel, thread, incident));
             if audience
                 .as_ref()
                 .is_some_and(|it| it.members.len() == incident.members.len())
@@ -319,6 +320,7 @@ impl Outbox {
             let last = (change == Change::Resolved).then(|| view.with_known(&thread.monitors));
             let view = last.as_ref().unwrap_or(view);
             let mut content = self.content(channel, view, change, thread.is_critical(), now);
+            content.context.is_quiet = thread.is_quiet_for(change, view);
             if change == Change::Updated {
                 content.context.news = self.news(&content.incident, thread);
             } else if change == Change::Resolved {

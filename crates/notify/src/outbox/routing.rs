@@ -11,6 +11,9 @@ use resource::{
     ChannelType, IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec,
 };
 
+use super::default_routes::{
+    default_channels, default_routes, has_quiet_warnings, sends_incidents,
+};
 use super::{Ms, Subject, duration_ms};
 
 /// The start of the scope of an incident about a channel.
@@ -27,6 +30,8 @@ pub(super) struct Audience {
     pub(super) routes: Vec<String>,
     /// Whether an escalation includes the channel.
     pub(super) is_escalated: bool,
+    /// Whether a warning must not alert, because the channel is PagerDuty and no route names it.
+    pub(super) has_quiet_warnings: bool,
 }
 
 /// The channels that receive an incident.
@@ -134,17 +139,17 @@ pub(super) fn pagers(resources: &ResourceSet) -> BTreeSet<String> {
     channels.filter(|it| it.1).map(|it| it.0).collect()
 }
 
-/// Returns the routes that send incidents, with their names. If there is none, returns the default route,
-/// which has no name.
+/// Returns the routes that send incidents, with their names. If there is none, returns the default routes,
+/// which have no name.
 pub(crate) fn incident_routes(resources: &ResourceSet) -> Vec<(Option<&str>, Cow<'_, RouteSpec>)> {
     let routes = resources.routes.iter();
     let mut routes: Vec<_> = routes
-        .filter(|(_, route)| route.spec.events.contains(&RouteEvent::Incident))
-        .filter(|(_, route)| !route.spec.is_silent())
+        .filter(|(_, route)| sends_incidents(&route.spec))
         .map(|(name, route)| (Some(name.as_str()), Cow::Borrowed(&route.spec)))
         .collect();
     if routes.is_empty() {
-        routes.push((None, Cow::Owned(default_route(resources))));
+        let defaults = default_routes(resources).into_iter();
+        routes.extend(defaults.map(|route| (None, Cow::Owned(route))));
     }
     routes
 }
@@ -166,36 +171,18 @@ pub(crate) fn fallback_channels(resources: &ResourceSet) -> Vec<String> {
         .map(|(name, _)| name.clone())
         .collect();
     if for_people.is_empty() {
-        default_route(resources).channels
+        default_channels(resources)
     } else {
         for_people
     }
 }
 
-/// Returns the route that applies while no route sends incidents.
-///
-/// It leaves out the channels of deploy and gate routes, because such a receiver may roll back a
-/// release on any request. Such a route never silences a pager, or the last channels that people
-/// read.
-fn default_route(resources: &ResourceSet) -> RouteSpec {
-    let routes = resources.routes.values();
-    let dedicated: BTreeSet<&String> = routes
-        .filter(|route| !route.spec.events.contains(&RouteEvent::Incident))
-        .flat_map(|route| &route.spec.channels)
-        .collect();
-    let select = |is_exempt: fn(ChannelType) -> bool| -> Vec<String> {
-        let channels = resources.channels.iter();
-        channels
-            .filter(|(name, it)| !dedicated.contains(name) || is_exempt(it.spec.channel_type()))
-            .map(|(name, _)| name.clone())
-            .collect()
-    };
-    let mut channels =
-        select(|kind| matches!(kind, ChannelType::PagerDuty | ChannelType::Alertmanager));
-    if channels.is_empty() {
-        channels = select(|kind| kind != ChannelType::Webhook);
-    }
-    RouteSpec::new(channels)
+/// Returns the indices of the members that a route without channels matches.
+pub(super) fn silenced_members(resources: &ResourceSet, incident: &Incident) -> BTreeSet<usize> {
+    silent_matchers(resources)
+        .filter_map(|matcher| matching_members(matcher, incident))
+        .flatten()
+        .collect()
 }
 
 /// Routes an incident.
@@ -211,10 +198,7 @@ pub(super) fn route_incident(
     was_escalated: impl Fn(&str) -> bool,
 ) -> Routed {
     let mut routed = Routed::default();
-    let silenced: BTreeSet<usize> = silent_matchers(resources)
-        .filter_map(|matcher| matching_members(matcher, incident))
-        .flatten()
-        .collect();
+    let silenced = silenced_members(resources, incident);
     let mut matched = silenced.clone();
     for (name, route) in incident_routes(resources) {
         let Some(mut members) = matching_members(&route.matcher, incident) else {
@@ -257,6 +241,9 @@ pub(super) fn route_incident(
             .retain(|channel, _| owners.contains(channel) == incident.members.is_empty());
     } else if incident.kind == IncidentKind::Mesh && !is_unwatched(incident) {
         route_alarm(resources, incident, &mut routed);
+    }
+    for (channel, audience) in &mut routed.audiences {
+        audience.has_quiet_warnings = has_quiet_warnings(resources, channel);
     }
     routed
 }

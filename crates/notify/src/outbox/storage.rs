@@ -241,7 +241,9 @@ impl Outbox {
                 .records
                 .get(sequence)
                 .filter(|it| it.delivery.incident.is_some());
-            if let Some(record) = record.filter(|_| self.messages.contains_key(sequence))
+            if let Some(record) = record
+                && let Some(message) = self.messages.get(sequence)
+                && !message.context.is_quiet
                 && (record.delivery.state == DeliveryState::Pending || record.failures > 0)
                 && let Some(thread) = tracked.threads.get_mut(record.queue())
             {

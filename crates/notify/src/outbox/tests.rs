@@ -1,6 +1,7 @@
 //! Runs the outbox in virtual time, with a simulated store and simulated services.
 
 mod alarms;
+mod default_routes;
 mod delivery;
 mod fallback;
 mod limits;

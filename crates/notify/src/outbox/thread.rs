@@ -55,6 +55,9 @@ pub(super) struct Thread {
     /// Whether a closed thread needs no resolution, because it had one or was muted.
     pub(super) is_settled: bool,
     pub(super) is_escalated: bool,
+    /// Whether the latest message was [quiet](ChannelState::is_quiet).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_quiet: bool,
     /// Whether the channel receives this incident in digests.
     pub(super) is_digested: bool,
     /// Whether the next digest must include the incident.
@@ -104,6 +107,21 @@ impl Thread {
 
     pub(super) fn is_critical(&self) -> bool {
         self.severity == IncidentSeverity::Critical
+    }
+
+    /// Returns whether the destination has an alert for a warning, or is about to get one.
+    pub(super) fn has_warning_alert(&self) -> bool {
+        let has_alert = !self.is_quiet || self.state.is_open && !self.state.is_critical;
+        self.is_open && !self.is_critical() && has_alert
+    }
+
+    /// Returns whether a message about `change` is quiet. A resolution is like the message before it.
+    pub(super) fn is_quiet_for(&self, change: Change, view: &View<'_>) -> bool {
+        if change == Change::Resolved && self.is_open {
+            self.is_quiet
+        } else {
+            view.is_quiet()
+        }
     }
 
     /// Returns whether the destination may have an alert that it has not seen the end of.
@@ -182,6 +200,10 @@ impl Thread {
         let is_failing = view.recovered_at().is_none();
         if is_failing && view.is_escalated && !self.is_escalated {
             return (Next::Page(Change::Escalation), Some(0));
+        }
+        // A new route asks for the alert that the default routes have withheld.
+        if is_failing && self.is_quiet && !view.is_quiet() && !self.has_warning_alert() {
+            return (Next::Page(Change::Updated), Some(0));
         }
         let needs_page = is_failing && self.needs_page;
         if needs_page && !self.is_spreading(view) || is_failing && view.severity() > self.severity {
@@ -286,6 +308,7 @@ impl Thread {
         if change == Change::Reminder {
             self.alerted_at = now;
         }
+        self.is_quiet = self.is_quiet_for(change, view);
         self.is_open = change != Change::Resolved;
         self.is_settled = !self.is_open;
         // An acknowledgement is always a message of its own, because pagers act on it.

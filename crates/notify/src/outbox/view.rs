@@ -39,6 +39,7 @@ pub(super) struct View<'a> {
     /// When the certificate or credential expires that the incident is about.
     expires_at: Option<Time>,
     pub(super) is_escalated: bool,
+    has_quiet_warnings: bool,
     /// An ended login is sent at once, because a delayed warning could follow the next login.
     pub(super) has_ended_login: bool,
     /// The longest probe interval among the members that are down.
@@ -134,6 +135,7 @@ impl<'a> View<'a> {
             raised_at,
             repeat: audience.repeat,
             is_escalated: audience.is_escalated,
+            has_quiet_warnings: audience.has_quiet_warnings,
             has_ended_login: false,
             outage_interval: 0,
             is_weekly: false,
@@ -162,6 +164,11 @@ impl<'a> View<'a> {
         let whole = severity(&self.incident.severity);
         let own = self.members.iter().map(|it| severity(&it.severity)).max();
         own.filter(|_| !self.is_whole()).unwrap_or(whole).min(whole)
+    }
+
+    /// Returns whether the channel's messages must not alert.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.has_quiet_warnings && self.severity() < IncidentSeverity::Critical
     }
 
     pub(super) fn is_acknowledged(&self) -> bool {

@@ -72,8 +72,13 @@ impl Oracle {
                 .filter_map(|it| truth.destination(it));
             let others = others.filter_map(|it| truth.destination(it));
             let is_working = |it| has_lasted(self.reachable_since(it), FAILURE_LIMIT, now);
-            let mut alerts = others.flat_map(|it| &services[it.index()].alerts);
-            if used.any(is_working) && !alerts.any(|it| it.content.names_channel(failing)) {
+            // Without routes, a warning reaches PagerDuty only as a change event.
+            let mut reports = others.flat_map(|it| {
+                let service = &services[it.index()];
+                let alerts = service.alerts.iter().map(|alert| &alert.content);
+                alerts.chain(&service.changes)
+            });
+            if used.any(is_working) && !reports.any(|it| it.names_channel(failing)) {
                 let rule = "a channel keeps failing, and no other channel reports it";
                 let subject = failing.name().to_owned();
                 return Err(self.violation(Promise::CannotPageIsReported, rule, subject, now));

@@ -38,7 +38,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "List the notification routes.",
             "Get a notification route.",
             "Create or replace a route. Its channels and monitors must exist.",
-            "Delete a route. Without any routes, every channel receives every incident.",
+            "Delete a route. Without any routes, every channel receives incidents, and only critical ones trigger PagerDuty.",
         ],
     ));
     all.extend(of_kind::<SloSpec, StoredSlos>(

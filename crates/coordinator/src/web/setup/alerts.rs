@@ -61,7 +61,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         ),
         (
             "Routes",
-            "There is none, so every channel receives every incident.",
+            "There is none, so every channel receives incidents. Only critical ones trigger PagerDuty.",
             routes
                 .iter()
                 .map(|it| item(&visit, "routes", it, route))

@@ -164,7 +164,7 @@ fn declare_catch_all(form: &mut Form<'_>, channels: &[String]) {
         CATCH_ALL,
         "Keep sending every incident to",
         form.picker(CATCH_ALL, channels),
-        "This adds a catch-all route.",
+        "This adds a catch-all route. Its warnings also trigger a PagerDuty channel.",
     )]);
 }
 
@@ -283,7 +283,7 @@ pub(super) async fn delete(Extension(visit): Extension<Visit>, Path(name): Path<
         stored["generation"].as_u64().unwrap_or_default(),
     );
     form.content.intro =
-        "The other routes still apply. Without any, every channel receives every incident.";
+        "The other routes still apply. Without any, every channel receives incidents, and only critical ones trigger PagerDuty.";
     form.content.buttons = vec![("delete", "Delete")];
     let mut after = Arc::unwrap_or_clone(visit.state().resources.snapshot());
     after.routes.remove(&name);

@@ -10,7 +10,7 @@ fn pager() -> World {
 
 #[test]
 fn an_acknowledged_warning_that_becomes_critical_pages_under_a_new_key() {
-    let mut world = pager();
+    let mut world = World::new(&["pagerduty"], &[json!({ "channels": ["pagerduty"] })]);
     let id = world.open(WARNING, &["docs"]);
     world.run(40);
     world.acknowledge(id);
