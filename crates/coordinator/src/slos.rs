@@ -89,7 +89,7 @@ impl Tracked {
         let mut open = head.alerting.clone();
         open.extend(legacy.map(|(monitor, _)| (monitor, true)));
         Self {
-            pager: Alerts::restore(open, now / 1000),
+            pager: Alerts::restore(open, head.recoveries.clone()),
             head,
             ..Self::default()
         }

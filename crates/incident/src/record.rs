@@ -177,7 +177,12 @@ impl Header {
 
     /// Makes the incident describe a failure that began at `since`.
     pub(crate) fn restart_at(&mut self, since: Ms) {
-        self.since = since;
+        // A burn has no episodes. Its severity and its monitors change, while the budget keeps draining.
+        self.since = if matches!(self.kind, IncidentKind::Slo) {
+            self.since.min(since)
+        } else {
+            since
+        };
         self.deploy
             .take_if(|deploy| deploy.at.unix_ms() + DEPLOY_WINDOW < since);
     }

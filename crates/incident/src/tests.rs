@@ -3,6 +3,7 @@
 mod access;
 mod attention;
 mod audiences;
+mod burns;
 mod changes;
 mod endings;
 mod expiries;

@@ -59,6 +59,11 @@ pub fn firing(objective: Objective, series: &Series, now: u64) -> Vec<BurnAlert>
     rules.map(|rule| rule.alert).collect()
 }
 
+/// Returns the length of the longest window among the rules of one severity, in seconds.
+pub(crate) const fn longest_window(is_critical: bool) -> u64 {
+    if is_critical { H6.1 } else { D3.1 }
+}
+
 /// A rule whose conditions hold for the SLO as a whole.
 #[derive(Debug)]
 pub(crate) struct FiringRule {

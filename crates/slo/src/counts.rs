@@ -73,6 +73,11 @@ impl BadMonitors {
         }
     }
 
+    /// Returns the number of a monitor's bad probes, if it has any.
+    pub(crate) fn get(&self, monitor: &str) -> Option<u64> {
+        u64::try_from(*self.0.get(monitor)?).ok()
+    }
+
     /// Returns the monitors that have bad probes, with their number.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, u64)> {
         let all = self.0.iter();

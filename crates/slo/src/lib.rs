@@ -13,6 +13,7 @@ mod counts;
 mod freshness;
 mod pager;
 mod probe;
+mod recovery;
 mod report;
 mod series;
 
@@ -30,6 +31,7 @@ pub mod internal {
     pub use crate::freshness::{Staleness, is_countable, staleness};
     pub use crate::pager::{Alerts, Burn, Evaluation};
     pub use crate::probe::{Grade, Timing, count, mark_paged};
+    pub use crate::recovery::{Recovery, Sample};
 }
 
 const MINUTE: u64 = 60;

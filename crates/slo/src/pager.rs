@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::slos::BurnAlert;
 
-use crate::alert::{FiringRule, MIN_BAD_PROBES, firing_rules};
-use crate::probe::Grade;
+use crate::alert::{FiringRule, MIN_BAD_PROBES, firing_rules, longest_window};
+use crate::recovery::{Recovery, Sample};
 use crate::{Objective, Series};
 
 /// A monitor must cause a burn for this many seconds. The first failures of an outage can cause one
@@ -14,8 +14,6 @@ const PENDING_SECONDS: u64 = 15;
 /// To open an alert, a monitor needs bad probes in this many minutes of the short window. A single
 /// brief fault touches at most two.
 const MIN_BAD_MINUTES: usize = 3;
-/// Consecutive good probes that end a monitor's alert once it no longer causes the burn.
-const RECOVERY_PROBES: u32 = 10;
 
 /// An alert with the monitors that cause it.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,64 +36,49 @@ pub struct Evaluation {
     pub unrecovered: Vec<String>,
 }
 
-/// The open alert of one monitor.
-#[derive(Debug, Clone, Copy)]
-struct Open {
-    is_critical: bool,
-    /// When the monitor last caused the burn or had a bad probe.
-    bad_at: u64,
-    /// Number of good probes that started after that time.
-    good: u32,
-}
-
-impl Open {
-    const fn new(is_critical: bool, now: u64) -> Self {
-        Self {
-            is_critical,
-            bad_at: now,
-            good: 0,
-        }
-    }
-}
-
 /// The alerts of one SLO. Times are in seconds since the Unix epoch.
 #[derive(Debug, Clone, Default)]
 pub struct Alerts {
-    open: BTreeMap<String, Open>,
+    /// The monitors that have an alert, and whether it is critical.
+    open: BTreeMap<String, bool>,
+    /// The progress of each of those alerts towards its end.
+    recoveries: BTreeMap<String, Recovery>,
     /// Since when each monitor has caused a burn that is more severe than its open alert.
     pending: BTreeMap<String, u64>,
 }
 
 impl Alerts {
-    /// Restores the result of [`Self::open`].
+    /// Restores the results of [`Self::open`] and [`Self::recoveries`]. If an alert has no
+    /// recovery, the next evaluation measures its errors again.
     #[must_use]
-    pub fn restore(open: BTreeMap<String, bool>, now: u64) -> Self {
-        let open = open.into_iter();
-        let open = open.map(|(monitor, is_critical)| (monitor, Open::new(is_critical, now)));
+    pub const fn restore(
+        open: BTreeMap<String, bool>,
+        recoveries: BTreeMap<String, Recovery>,
+    ) -> Self {
         Self {
-            open: open.collect(),
+            open,
+            recoveries,
             pending: BTreeMap::new(),
         }
     }
 
-    /// Returns the monitors that have an alert, and whether each alert is critical. This is the
-    /// state that must survive a restart.
+    /// Returns the monitors that have an alert, and whether each alert is critical. This must
+    /// survive a restart.
     #[must_use]
     pub fn open(&self) -> BTreeMap<String, bool> {
-        let open = self.open.iter();
-        open.map(|(monitor, open)| (monitor.clone(), open.is_critical))
-            .collect()
+        self.open.clone()
     }
 
-    /// Records a probe that started at `at`. Probes of monitors without an alert are ignored.
-    pub fn handle_probe(&mut self, monitor: &str, at: u64, grade: Grade) {
-        let Some(open) = self.open.get_mut(monitor).filter(|it| at >= it.bad_at) else {
-            return;
-        };
-        match grade {
-            Grade::Good => open.good = open.good.saturating_add(1),
-            Grade::Bad => (open.bad_at, open.good) = (at, 0),
-            Grade::Excluded => {}
+    /// Returns the progress of each alert towards its end. This must survive a restart.
+    #[must_use]
+    pub const fn recoveries(&self) -> &BTreeMap<String, Recovery> {
+        &self.recoveries
+    }
+
+    /// Records a probe. Probes of monitors without an alert are ignored.
+    pub fn handle_probe(&mut self, monitor: &str, sample: Sample) {
+        if let Some(recovery) = self.recoveries.get_mut(monitor) {
+            recovery.record(sample);
         }
     }
 
@@ -109,22 +92,21 @@ impl Alerts {
         now: u64,
     ) -> Evaluation {
         self.open.retain(|it, _| is_selected(selected, it));
+        self.complete_recoveries(series, now);
         let rules = firing_rules(objective, series, now).into_iter();
-        let with_causes = rules.map(|rule| (self.causes(&rule, series, selected, now), rule.alert));
+        let with_causes = rules.map(|rule| (self.causes(&rule, series, selected, now), rule));
         let with_causes: Vec<_> = with_causes.collect();
         let mut pending = BTreeMap::new();
         let mut named = BTreeSet::new();
         let mut burns = Vec::new();
-        for (mut causes, alert) in with_causes {
+        for (mut causes, FiringRule { alert, long, .. }) in with_causes {
             causes.retain(|monitor| {
-                let open = self.open.get(*monitor);
-                if named.contains(monitor)
-                    || open.is_some_and(|it| it.is_critical == alert.critical)
-                {
+                let was_critical = self.open.get(*monitor).copied();
+                if named.contains(monitor) || was_critical == Some(alert.critical) {
                     true
-                } else if let Some(open) = open.filter(|it| it.is_critical) {
+                } else if was_critical == Some(true) {
                     // A pager resolves an alert that becomes a warning, so this needs a recovery.
-                    open.good >= RECOVERY_PROBES
+                    self.recoveries[*monitor].is_proven()
                 } else {
                     let since = self.pending.get(*monitor).map_or(now, |it| now.min(*it));
                     pending.insert((*monitor).to_owned(), since);
@@ -140,17 +122,35 @@ impl Alerts {
                 if alert.critical {
                     pending.remove(monitor);
                 }
-                let open = Open::new(alert.critical, now);
-                self.open.insert(monitor.clone(), open);
+                let was_critical = self.open.insert(monitor.clone(), alert.critical);
+                let is_new_or_worse = was_critical < Some(alert.critical);
+                if is_new_or_worse {
+                    let recovery = Recovery::measure(series, monitor, long, now);
+                    self.recoveries.insert(monitor.clone(), recovery);
+                }
             }
             burns.push(Burn { alert, monitors });
         }
         self.pending = pending;
-        self.open.retain(|_, open| open.good < RECOVERY_PROBES);
+        self.recoveries
+            .retain(|monitor, recovery| named.contains(monitor.as_str()) || !recovery.is_proven());
+        self.open
+            .retain(|monitor, _| self.recoveries.contains_key(monitor));
         let unrecovered = self.open.keys().filter(|it| !named.contains(it.as_str()));
         Evaluation {
             burns,
             unrecovered: unrecovered.cloned().collect(),
+        }
+    }
+
+    /// Gives each open alert a recovery, and deletes the others.
+    fn complete_recoveries(&mut self, series: &Series, now: u64) {
+        self.recoveries
+            .retain(|monitor, _| self.open.contains_key(monitor));
+        for (monitor, is_critical) in &self.open {
+            let measure = || Recovery::measure(series, monitor, longest_window(*is_critical), now);
+            let recovery = self.recoveries.entry(monitor.clone());
+            recovery.or_insert_with(measure).rewind(now);
         }
     }
 
@@ -168,7 +168,7 @@ impl Alerts {
         let mut all = series.last_by_monitor(rule.long, now);
         all.retain(|monitor, errors| {
             let open = self.open.get(*monitor);
-            let is_open = open.is_some_and(|it| it.is_critical || !rule.alert.critical);
+            let is_open = open.is_some_and(|is_critical| *is_critical || !rule.alert.critical);
             let minutes = if is_open { 1 } else { MIN_BAD_MINUTES };
             is_selected(selected, monitor)
                 && errors.bad >= MIN_BAD_PROBES

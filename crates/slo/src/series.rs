@@ -184,6 +184,31 @@ impl Series {
         sum
     }
 
+    /// Returns the time and the number of a monitor's bad probes for each bucket of the last `length`
+    /// seconds that has any, newest first. It reads minutes as far back as they are retained.
+    pub(crate) fn bad_probes_of(
+        &self,
+        monitor: &str,
+        length: u64,
+        now: u64,
+    ) -> impl Iterator<Item = (Range<u64>, u64)> {
+        let (level, time) = window(length, now);
+        let first_minute = if level == Level::Minute {
+            time.start
+        } else {
+            Level::Hour.start(now.saturating_sub(5 * HOUR))
+        };
+        let read = move |level: Level, time| {
+            let buckets = self.range(level, time).rev();
+            buckets.filter_map(move |(start, counts)| {
+                let bad = counts.by_monitor.get(monitor)?;
+                Some((start..start + level.seconds(), bad))
+            })
+        };
+        let minutes = read(Level::Minute, first_minute..time.end);
+        minutes.chain(read(Level::Hour, time.start..first_minute))
+    }
+
     /// Returns the share of the last `length` seconds that follows their first counted probe.
     pub(crate) fn coverage(&self, length: u64, now: u64) -> f64 {
         let (level, time) = window(length, now);

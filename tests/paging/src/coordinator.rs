@@ -127,7 +127,7 @@ impl Coordinator {
         self.note(now, || "the coordinator starts".to_owned());
         (self.started_at, self.has_work) = (now, true);
         self.verdicts.start(truth, &self.store.graces, now);
-        self.slo.start(now);
+        self.slo.start();
         self.page.start(now);
         self.gates.iter_mut().for_each(|it| it.restart(now));
         let histories = reread(&self.tracker.histories);

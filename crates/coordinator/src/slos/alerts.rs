@@ -26,8 +26,9 @@ impl Slos {
             let (objective, pager) = (definition.objective, &mut slo.pager);
             slo.alerts = all.evaluate(name, objective, &slo.series, &slo.monitors, pager, now);
             let open = pager.open();
-            if slo.head.alerting != open {
+            if slo.head.alerting != open || slo.head.recoveries != *pager.recoveries() {
                 slo.head.alerting = open;
+                slo.head.recoveries.clone_from(pager.recoveries());
                 writes.push(storage::head(name, Some(&slo.head)));
             }
         }

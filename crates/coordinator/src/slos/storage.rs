@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use slo::internal::Recovery;
 use slo::{BucketKey, Level};
 use store::{DynStore, EntryValue, Position, StoreError};
 use verdict::Ms;
@@ -47,6 +48,9 @@ pub(super) struct Head {
     /// The monitors that have an alert, and whether it is critical.
     #[serde(default)]
     pub(super) alerting: BTreeMap<String, bool>,
+    /// The progress of those alerts towards their end. Releases up to 0.10.0 do not store it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) recoveries: BTreeMap<String, Recovery>,
 }
 
 /// The evidence from before an SLO was created that remains to be counted: the positions up to

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use model::MonitorId;
-use slo::internal::{Grade, count, mark_paged};
+use slo::internal::{Grade, Sample, count, mark_paged};
 use slo::{Counts, Criteria, Level};
 use store::{EntryValue, StoreError};
 use verdict::Ms;
@@ -44,7 +44,7 @@ struct NewCounts {
     /// By the start of the minute, in seconds since the Unix epoch.
     minutes: BTreeMap<u64, Counts>,
     /// The start and the grade of each probe of the monitors that have an alert.
-    alerting: BTreeMap<String, Vec<(Ms, Grade)>>,
+    alerting: BTreeMap<String, Vec<Sample>>,
     /// The counted failures that a later verdict may show to be regional, with their monitors.
     failures: Vec<(String, Failure)>,
     /// Those that have led to an outage.
@@ -98,15 +98,10 @@ impl Tally {
             let slo = &mut self.0[index];
             let criteria = slo.criteria;
             let counts = slo.minute(dated.at);
-            let grade = count(
-                criteria,
-                &dated.monitor,
-                &dated.judged_by(criteria),
-                dated.timing,
-                counts,
-            );
+            let probe = dated.judged_by(criteria);
+            let grade = count(criteria, &dated.monitor, &probe, dated.timing, counts);
             if let Some(probes) = slo.alerting.get_mut(&dated.monitor) {
-                probes.push((dated.at, grade));
+                probes.push(Sample::new(&probe, dated.timing, grade));
             }
             if grade == Grade::Bad && dated.may_be_regional && !criteria.include_regional {
                 slo.failures
@@ -156,9 +151,9 @@ impl Tally {
             let store = |key| storage::bucket(&new.slo, key, slo.series.bucket(key));
             writes.extend(changed.into_iter().map(store));
             for (monitor, mut probes) in new.alerting {
-                probes.sort_by_key(|(at, _)| *at);
-                for (at, grade) in probes {
-                    slo.pager.handle_probe(&monitor, at / 1000, grade);
+                probes.sort_by_key(|sample| sample.at);
+                for sample in probes {
+                    slo.pager.handle_probe(&monitor, sample);
                 }
             }
         }

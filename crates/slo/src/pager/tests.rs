@@ -1,5 +1,7 @@
 //! Two agents probe each monitor of a 99.9% SLO, in virtual time.
 
+mod recovery;
+
 use model::{Failure, Outcome, Phase, Reason, Step};
 
 use super::*;
@@ -19,6 +21,8 @@ enum Target {
     Healthy,
     /// One probe in this many fails.
     Fails(u64),
+    /// This many of a thousand probes fail at random.
+    Random(u64),
     /// Every probe fails after this many seconds.
     Hangs(u64),
     Outage,
@@ -28,6 +32,8 @@ enum Target {
 
 struct World {
     interval: u64,
+    /// The seconds between evaluations.
+    tick: u64,
     /// The time from a probe's start to the arrival of its result.
     delay: u64,
     selected: Vec<String>,
@@ -37,6 +43,9 @@ struct World {
     latest: Evaluation,
     /// The monitors that a critical alert has named, with the first time.
     paged: BTreeMap<String, u64>,
+    /// How often the alert of `a` has become critical.
+    pages: u32,
+    random: fastrand::Rng,
 }
 
 impl World {
@@ -44,6 +53,7 @@ impl World {
     fn new(monitors: usize, interval: u64, age: u64) -> Self {
         let mut world = Self {
             interval,
+            tick: 10,
             delay: 0,
             selected: ["a", "b"].map(str::to_owned)[..monitors].into(),
             series: Series::default(),
@@ -51,6 +61,8 @@ impl World {
             now: START - age,
             latest: Evaluation::default(),
             paged: BTreeMap::new(),
+            pages: 0,
+            random: fastrand::Rng::with_seed(0),
         };
         world.run(age, &[Target::Healthy; 2][..monitors]);
         world
@@ -58,22 +70,33 @@ impl World {
 
     /// Runs with one target for each of the monitors `a` and `b`.
     fn run(&mut self, seconds: u64, targets: &[Target]) {
-        for _ in 0..seconds / 10 {
+        for _ in 0..seconds / self.tick {
             if self.now.is_multiple_of(self.interval) {
                 for (monitor, target) in ["a", "b"].into_iter().zip(targets) {
                     self.probe(monitor, *target, 0);
                     self.probe(monitor, *target, 1);
                 }
             }
-            self.now += 10;
+            self.now += self.tick;
+            let was_critical = self.severity() == Some(true);
             let (series, selected) = (&self.series, &self.selected);
             self.latest = self.alerts.evaluate(OBJECTIVE, series, selected, self.now);
+            self.pages += u32::from(!was_critical && self.severity() == Some(true));
             for burn in self.latest.burns.iter().filter(|it| it.alert.critical) {
                 for monitor in &burn.monitors {
                     self.paged.entry(monitor.clone()).or_insert(self.now);
                 }
             }
         }
+    }
+
+    /// Returns whether the alert of `a` is critical, if it has one.
+    fn severity(&self) -> Option<bool> {
+        self.alerts.open.get("a").copied()
+    }
+
+    fn restart(&mut self) {
+        self.alerts = Alerts::restore(self.alerts.open(), self.alerts.recoveries().clone());
     }
 
     fn probe(&mut self, monitor: &str, target: Target, agent: u64) {
@@ -83,7 +106,10 @@ impl World {
             Target::Fails(every) if number.is_multiple_of(every) => {
                 (Some(Reason::Server5xx), Period::Normal)
             }
-            Target::Healthy | Target::Fails(_) => (None, Period::Normal),
+            Target::Random(share) if self.random.u64(..1000) < share => {
+                (Some(Reason::Server5xx), Period::Normal)
+            }
+            Target::Healthy | Target::Fails(_) | Target::Random(_) => (None, Period::Normal),
             Target::Hangs(seconds) if self.now.is_multiple_of(seconds.next_multiple_of(10)) => {
                 duration_us = seconds * 1_000_000;
                 (Some(Reason::Server5xx), Period::Normal)
@@ -118,7 +144,8 @@ impl World {
         };
         let grade = count(Criteria::default(), monitor, &probe, timing, &mut counts);
         self.series.add(self.now, &counts);
-        self.alerts.handle_probe(monitor, self.now, grade);
+        let sample = Sample::new(&probe, timing, grade);
+        self.alerts.handle_probe(monitor, sample);
     }
 }
 
@@ -187,9 +214,12 @@ fn only_good_probes_end_an_alert_or_lower_it() {
             world.run(HOUR, &[target, Target::Healthy]);
             assert_eq!(world.latest.unrecovered, ["a"], "{target:?}");
             assert!(world.latest.burns.is_empty());
-            world.alerts = Alerts::restore(world.alerts.open(), world.now);
+            world.restart();
         }
-        world.run(5 * MINUTE, &[Target::Healthy; 2]);
+        // 40 errors in an hour take 15 minutes to disprove.
+        world.run(10 * MINUTE, &[Target::Healthy; 2]);
+        assert_eq!(world.latest.unrecovered, ["a"], "{target:?}");
+        world.run(10 * MINUTE, &[Target::Healthy; 2]);
         assert_eq!(world.latest, Evaluation::default(), "{target:?}");
     }
 }

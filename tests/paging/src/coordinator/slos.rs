@@ -6,7 +6,7 @@ use alerting::internal::{
     MAX_LEAD_IN, Origin, SloAlerts, Tracker, apply_grade, has_led_to_outage, lead_in, period,
 };
 use model::Outcome;
-use slo::internal::{Alerts, Grade, Timing, count, is_countable, mark_paged, staleness};
+use slo::internal::{Alerts, Grade, Sample, Timing, count, is_countable, mark_paged, staleness};
 use slo::{Counts, Criteria, Objective, Period, Probe, Series, Witness};
 use verdict::Seen;
 
@@ -102,8 +102,8 @@ impl SloCounter {
     }
 
     /// Discards what is not stored.
-    pub(super) fn start(&mut self, now: Ms) {
-        self.alerts = Alerts::restore(self.alerts.open(), now / SECOND);
+    pub(super) fn start(&mut self) {
+        self.alerts = Alerts::restore(self.alerts.open(), self.alerts.recoveries().clone());
         (self.recent, self.found) = (Vec::new(), None);
     }
 
@@ -138,7 +138,8 @@ impl SloCounter {
             let timing = it.timing(truth);
             let grade = count(Criteria::default(), name, &it.probe, timing, &mut counts);
             self.series.add(at, &counts);
-            self.alerts.handle_probe(name, at, grade);
+            self.alerts
+                .handle_probe(name, Sample::new(&it.probe, timing, grade));
             if grade == Grade::Bad && it.probe.period != Period::PagedOutage {
                 self.has_bad_probes = true;
                 self.recent.push(it);
