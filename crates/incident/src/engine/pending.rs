@@ -1,12 +1,13 @@
 //! The problems that are waiting out their delay.
 
+use api_types::incidents::MemberState;
 use assessment::internal::Cause;
 
 use super::inhibitions::{self, BY_EXPIRY};
 use super::timers::Timer;
 use super::{Engine, Track};
 use crate::update::Update;
-use crate::{MINUTE, Ms, Observation, Signal, Subject};
+use crate::{Condition, MINUTE, Ms, Observation, Signal, Subject};
 
 /// A scan, which may defer a warning again, comes within this time.
 const UNTIL_NEXT_SCAN: Ms = MINUTE / 2;
@@ -159,7 +160,23 @@ impl Engine {
             return self.put_pending(Pending { due, ..pending });
         }
 
+        if let Some(due) = self.awaited_recovery(subject, condition) {
+            return self.put_pending(Pending { due, ..pending });
+        }
+
         self.fail(update, now);
+    }
+
+    /// Returns when the subject's recovery from a more severe problem settles. Before that, `condition`
+    /// would continue the alert of that problem, with its severity.
+    fn awaited_recovery(&self, subject: &Subject, condition: &Condition) -> Option<Ms> {
+        let (_, member) = self.member(subject)?;
+        let is_lesser = condition.severity < member.severity && !condition.keeps_severity;
+        if is_lesser && member.state == MemberState::Recovered {
+            member.settles_at
+        } else {
+            None
+        }
     }
 
     /// Returns whether the subject had a pending problem.

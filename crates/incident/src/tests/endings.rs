@@ -129,3 +129,28 @@ fn a_pause_closes_without_a_recovery_only_while_the_problem_continues() {
 
     World::run("a outage!; a up; 10; a unknown paused; a outage!; = resolved critical");
 }
+
+#[test]
+fn slowness_waits_until_the_recovery_from_a_flapping_outage_has_settled() {
+    let mut world = World::run("a outage!; 60; a up; 40; a outage!; 90; pages 1");
+    let recovered_at = world.now() - 30_000;
+    // The second transition is that of an edit.
+    for ended_at in [Some(recovered_at), None] {
+        let mut change = world.change("a", "degraded latency");
+        change.since = recovered_at;
+        let [observation, _] = change.observations();
+        let mut update = Update::from(observation);
+        update.ended_at = ended_at;
+        world.engine.handle(update, world.now());
+        world.commit();
+        world.restart();
+        world.wait(60);
+    }
+
+    for _ in 0..60 {
+        world.wait(10);
+        assert!(world.incident(1).members[0].until.is_some());
+    }
+    assert_eq!(world.outline(), "resolved warning");
+    assert_eq!(world.pages, 1);
+}

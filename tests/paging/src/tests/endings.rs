@@ -9,8 +9,9 @@
 
 use super::{fleets, play};
 use crate::Channel::PagerB;
+use crate::Destination::PagerDuty;
 use crate::Pipeline::Latest;
-use crate::Step::{Deploy, Maintenance, Release, Set, SetAll, Snooze};
+use crate::Step::{Deploy, Maintenance, Relabel, Release, Restart, Set, SetAll, Snooze};
 use crate::Target::{
     Erroring, Flapping, Hanging, Healthy, LockedOut, RateLimiting, Regional, Slow, Stopped,
     ToolFailing,
@@ -175,4 +176,17 @@ fn short_rate_limit_is_not_uptime() {
         },
         &[(120, Set(1, RateLimiting)), (58, Set(1, Healthy))],
     );
+}
+
+#[test]
+fn slowness_after_a_flapping_outage_and_a_new_label_do_not_page() {
+    let steps = [
+        (1, Set(0, Flapping(197, 246))),
+        (480, Set(0, Slow)),
+        (28, Restart(1)),
+        (240, Relabel(0)),
+    ];
+    // The oracle rejects a page about a server that works.
+    let report = play(Setup::PLAIN, &steps);
+    assert!(report.pages(PagerDuty(0)) > 0, "{report:?}");
 }
