@@ -30,6 +30,8 @@ pub struct TcpStats {
     pub info: TcpInfo,
     /// The number of packets that arrived after a gap. `None` before Linux 5.4.
     pub out_of_order: Option<u32>,
+    /// The number of retransmissions that a delayed acknowledgement explains, so that nothing was lost.
+    pub needless_retransmits: u32,
 }
 
 impl TcpStats {

@@ -34,6 +34,8 @@ pub(crate) struct Facts {
     pub(crate) addresses: AddressLog,
     /// The number of packets that arrived after a gap, on all direct TCP connections.
     pub(crate) out_of_order: Option<u32>,
+    /// The sum of their retransmissions that no loss has caused.
+    pub(crate) needless_retransmits: u32,
 }
 
 /// Accumulates [`Facts`] from connection events and response headers.
@@ -260,9 +262,12 @@ impl NetworkObserver {
     /// Returns the collected information. Call it after the connections are closed.
     pub(crate) fn facts(&mut self) -> Facts {
         let direct = self.sockets.iter().filter(|socket| socket.is_direct_tcp);
-        let out_of_order = direct
-            .filter_map(|socket| socket.stats.read()?.out_of_order)
+        let stats = Vec::from_iter(direct.filter_map(|socket| socket.stats.read()));
+        let out_of_order = stats
+            .iter()
+            .filter_map(|stats| stats.out_of_order)
             .reduce(u32::saturating_add);
+        let needless_retransmits = stats.iter().map(|stats| stats.needless_retransmits).sum();
 
         let observed = std::mem::take(&mut self.sockets);
         let mut sockets = observed.into_iter().map(ObservedSocket::into_report);
@@ -293,6 +298,7 @@ impl NetworkObserver {
             fallback: None,
             addresses: AddressLog::default(),
             out_of_order,
+            needless_retransmits,
         }
     }
 }

@@ -135,6 +135,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let readings = Readings {
         is_own_limit: raw.as_ref().is_some_and(|raw| raw.is_own_limit),
         out_of_order: facts.out_of_order,
+        needless_retransmits: facts.needless_retransmits,
         addresses: facts.addresses,
         results: CallResults::new(results, &plan.url, secrets, headers, &arguments),
         ..Readings::of(&findings, &plan)

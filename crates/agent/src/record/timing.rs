@@ -14,7 +14,7 @@ const MAX_TOOL_BYTES: usize = 128;
 
 /// Like [`of`], but a failed probe has the address of the connection that failed.
 pub(super) fn with_failing_address(report: &Report, readings: &Readings) -> Option<ProbeTiming> {
-    let mut timing = of(report, readings.out_of_order)?;
+    let mut timing = of(report, readings)?;
     if let Outcome::Failed(failure) = &report.outcome
         && let Some(address) = readings.addresses.connected
     {
@@ -42,7 +42,7 @@ pub(super) fn unreachable_address(report: &Report, readings: &Readings) -> Optio
 }
 
 /// Returns the timing of a probe, or `None` if it did not reach the network.
-fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
+fn of(report: &Report, readings: &Readings) -> Option<ProbeTiming> {
     let connection = report.connection.as_ref()?;
     let first = target_steps(report).find(|step| !step.warm)?;
     let connections = connections_of(first, report);
@@ -50,7 +50,9 @@ fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
         let us = first.phases_us.get(&phase).map(|sum| sum / connections);
         us.filter(|_| first.failed_phase != Some(phase)).map(narrow)
     };
-    let (round_trip, retransmits) = (round_trip_us(connection), retransmits(report, connection));
+    let round_trip = round_trip_us(connection);
+    let retransmits = retransmits(report, connection)
+        .map(|count| count.saturating_sub(readings.needless_retransmits));
     let (network, server) = round_trip.and_then(|us| split_waits(report, us)).unzip();
     Some(ProbeTiming {
         dns_us: completed(Phase::Dns).filter(|_| !connection.resolved.is_empty()),
@@ -61,7 +63,7 @@ fn of(report: &Report, out_of_order: Option<u32>) -> Option<ProbeTiming> {
         // The wait for a retransmission would look like a slow server.
         server_us: server.filter(|_| retransmits.unwrap_or(0) == 0).map(narrow),
         retransmits,
-        out_of_order,
+        out_of_order: readings.out_of_order,
         address: target_address(connection).unwrap_or_default(),
         calls: report.steps.iter().filter_map(call).collect(),
     })
@@ -142,8 +144,7 @@ fn split_waits(report: &Report, round_trip: u64) -> Option<(u64, u64)> {
     ))
 }
 
-/// Counts retransmissions, including those that the server reported as duplicates. A duplicate can
-/// follow a delayed acknowledgement, but it is also a main sign of loss on the way back.
+/// Counts the retransmissions of all connections.
 fn retransmits(report: &Report, first: &Connection) -> Option<u32> {
     let quic = first.quic.as_ref().and_then(|quic| quic.lost_packets);
     let others = report.more_connections.iter().map(|it| it.retransmits);
@@ -213,7 +214,21 @@ mod tests {
                 address: vec![192, 0, 2, 1],
                 calls: Vec::new(),
             };
-            assert_eq!(of(&report(rtt.into()), Some(2)), Some(expected));
+            let mut readings = Readings::default();
+            readings.out_of_order = Some(2);
+            assert_eq!(of(&report(rtt.into()), &readings), Some(expected));
+        }
+    }
+
+    #[test]
+    fn needless_retransmissions_are_no_loss_and_keep_the_server_time() {
+        let mut report = report(20);
+        report.connection.as_mut().unwrap().retransmits = Some(3);
+        for (needless, expected) in [(3, (Some(0), Some(60))), (1, (Some(2), None))] {
+            let mut readings = Readings::default();
+            readings.needless_retransmits = needless;
+            let timing = of(&report, &readings).unwrap();
+            assert_eq!((timing.retransmits, timing.server_us), expected);
         }
     }
 
@@ -231,7 +246,7 @@ mod tests {
             report.steps[2].content_type = Some(media_type.to_owned());
             report.steps[2].phases_us.insert(Phase::Receive, receive);
             assert_eq!(
-                of(&report, None).unwrap().server_us,
+                of(&report, &Readings::default()).unwrap().server_us,
                 Some(server),
                 "{bytes}"
             );
@@ -247,10 +262,10 @@ mod tests {
             tool: "search".to_owned(),
             us: 950,
         };
-        assert_eq!(of(&report, None).unwrap().calls, [expected]);
+        assert_eq!(of(&report, &Readings::default()).unwrap().calls, [expected]);
 
         report.steps[2].reason = Some(model::Reason::ToolError);
-        assert_eq!(of(&report, None).unwrap().calls, []);
+        assert_eq!(of(&report, &Readings::default()).unwrap().calls, []);
     }
 
     #[test]
@@ -260,7 +275,10 @@ mod tests {
         report.steps[1].phases_us.insert(Phase::Receive, 400);
         report.steps[2].content_type = Some("text/event-stream".to_owned());
         report.steps[2].phases_us.insert(Phase::Receive, 300);
-        assert_eq!(of(&report, None).unwrap().server_us, Some(360));
+        assert_eq!(
+            of(&report, &Readings::default()).unwrap().server_us,
+            Some(360)
+        );
     }
 
     #[test]
@@ -268,7 +286,10 @@ mod tests {
         let mut report = report(200);
         report.steps[1].step = Step::Initialized;
         report.steps[1].phases_us.insert(Phase::Wait, 650);
-        assert_eq!(of(&report, None).unwrap().server_us, Some(50));
+        assert_eq!(
+            of(&report, &Readings::default()).unwrap().server_us,
+            Some(50)
+        );
     }
 
     #[test]
@@ -278,7 +299,10 @@ mod tests {
         report.steps[0].phases_us.insert(Phase::Connect, 400);
         report.more_connections =
             serde_json::from_value(json!([{ "address": "192.0.2.2:443" }])).unwrap();
-        assert_eq!(of(&report, None).unwrap().connect_us, Some(200));
+        assert_eq!(
+            of(&report, &Readings::default()).unwrap().connect_us,
+            Some(200)
+        );
     }
 
     #[test]
@@ -286,7 +310,7 @@ mod tests {
         let after = |change: fn(&mut Connection)| {
             let mut report = report(20);
             change(report.connection.as_mut().unwrap());
-            let it = of(&report, None).unwrap();
+            let it = of(&report, &Readings::default()).unwrap();
             [it.dns_us, it.network_us, it.server_us]
         };
         assert_eq!(after(|it| it.resolved.clear()), [None, Some(60), Some(60)]);
@@ -299,7 +323,7 @@ mod tests {
 
         let mut failed = report(20);
         failed.steps[1].failed_phase = Some(Phase::Tls);
-        assert_eq!(of(&failed, None).unwrap().tls_us, None);
+        assert_eq!(of(&failed, &Readings::default()).unwrap().tls_us, None);
     }
 
     #[test]
@@ -313,7 +337,7 @@ mod tests {
             let connection = report.connection.as_mut().unwrap();
             connection.address = address.to_owned();
             connection.proxy = proxy.map(str::to_owned);
-            assert_eq!(of(&report, None).unwrap().address, expected);
+            assert_eq!(of(&report, &Readings::default()).unwrap().address, expected);
         }
     }
 }

@@ -6,6 +6,9 @@ use std::time::Duration;
 use crate::internal::TcpStats;
 use crate::tcp_info::TcpInfo;
 
+/// How long Linux usually delays an acknowledgement, in the hope of sending it with a response.
+const ACK_DELAY_US: u32 = 40_000;
+
 #[expect(
     unsafe_code,
     reason = "getsockopt has no safe wrapper in the libraries in use"
@@ -43,6 +46,29 @@ fn decode(info: &libc::tcp_info, size: usize) -> TcpStats {
             retransmits: info.tcpi_total_retrans,
         },
         out_of_order: counts_gaps.then_some(info.tcpi_rcv_ooopack),
+        needless_retransmits: if counts_gaps {
+            needless_retransmits(info)
+        } else {
+            0
+        },
+    }
+}
+
+/// Returns the number of retransmissions that no loss has caused.
+///
+/// If several segments are unacknowledged for about two round trips, the kernel repeats the last one
+/// as a tail loss probe (RFC 8985 §7). On a short path, that is sooner than a busy server's delayed
+/// acknowledgement, and the server reports the segment as a duplicate (RFC 2883).
+///
+/// Loss on the way back causes duplicates too. They therefore count on a longer path, and on a
+/// connection that has another sign of loss.
+const fn needless_retransmits(info: &libc::tcp_info) -> u32 {
+    let is_short = info.tcpi_min_rtt < ACK_DELAY_US;
+    let are_all_duplicates = info.tcpi_dsack_dups >= info.tcpi_total_retrans;
+    if is_short && are_all_duplicates && info.tcpi_rcv_ooopack == 0 {
+        info.tcpi_total_retrans
+    } else {
+        0
     }
 }
 
@@ -85,6 +111,33 @@ mod tests {
         listener.accept().unwrap();
         let info = crate::tcp_info::read(late.as_fd()).expect("Linux provides TCP_INFO");
         assert!(info.retransmits >= 1, "{info:?}");
+    }
+
+    #[test]
+    #[expect(unsafe_code, reason = "the struct has no constructor")]
+    fn duplicates_are_needless_only_on_a_short_path_without_other_signs_of_loss() {
+        for (round_trip_us, retransmits, duplicates, gaps, expected) in [
+            (50, 3, 3, 0, 3),
+            (20_000, 1, 1, 0, 1),
+            // A request was lost.
+            (50, 3, 0, 0, 0),
+            (50, 3, 2, 0, 0),
+            // A response was lost.
+            (50, 3, 3, 1, 0),
+            (80_000, 3, 3, 0, 0),
+        ] {
+            // SAFETY: All bit patterns are valid for this struct of integers.
+            let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
+            info.tcpi_min_rtt = round_trip_us;
+            info.tcpi_total_retrans = retransmits;
+            info.tcpi_dsack_dups = duplicates;
+            info.tcpi_rcv_ooopack = gaps;
+
+            let stats = super::decode(&info, 232);
+            assert_eq!(stats.info.retransmits, retransmits);
+            assert_eq!(stats.needless_retransmits, expected, "{stats:?}");
+            assert_eq!(super::decode(&info, 224).needless_retransmits, 0);
+        }
     }
 
     /// The struct has 224 bytes in Linux 5.3, and 232 in Linux 5.4.

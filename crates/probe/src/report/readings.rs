@@ -31,6 +31,8 @@ pub struct Readings {
     pub is_browser_challenge: bool,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
+    /// The number of the report's TCP retransmissions that no loss has caused.
+    pub needless_retransmits: u32,
     /// The addresses that the probe resolved and tried.
     pub addresses: AddressLog,
     /// The time that is in neither `total_us` nor `own_us`, such as the pause before `DELETE`.
