@@ -1,10 +1,16 @@
-//! Random errors at the default interval.
+//! Random errors, with two agents.
 
 use super::*;
 use crate::DAY;
 
+const DEFAULT_INTERVAL: u64 = MINUTE;
+
 fn seeded(seed: u64) -> World {
-    let mut world = World::new(1, 30, HOUR);
+    seeded_with_interval(seed, 30)
+}
+
+fn seeded_with_interval(seed: u64, interval: u64) -> World {
+    let mut world = World::new(1, interval, HOUR);
     world.random.seed(seed);
     world.tick = 30;
     world
@@ -22,7 +28,7 @@ fn minutes_until(world: &mut World, is_over: impl Fn(&World) -> bool) -> u64 {
 
 /// Returns the number of pages in a day with 2% of errors.
 fn pages_in_a_day(seed: u64) -> u32 {
-    let mut world = seeded(seed);
+    let mut world = seeded_with_interval(seed, DEFAULT_INTERVAL);
     world.run(DAY, &[Target::Random(20)]);
     world.pages
 }
@@ -38,6 +44,7 @@ fn two_percent_of_errors_page_once_a_day() {
 fn two_percent_of_errors_page_once_a_day_at_full_size() {
     let pages = Vec::from_iter((0..100).map(pages_in_a_day));
     let days_with_one_page = pages.iter().filter(|count| **count == 1).count();
+    println!("{days_with_one_page} of 100 days have one page");
     assert!(days_with_one_page >= 95, "{pages:?}");
 }
 
@@ -46,7 +53,7 @@ fn two_percent_of_errors_page_once_a_day_at_full_size() {
 #[test]
 fn a_high_error_rate_is_disproved_before_its_burn_ends() {
     for seed in 0..10 {
-        let mut world = seeded(seed);
+        let mut world = seeded_with_interval(seed, [30, DEFAULT_INTERVAL][seed as usize % 2]);
         world.run(30, &[Target::Fails(1)]);
         world.run(3 * HOUR, &[Target::Healthy]);
         world.run(30 * MINUTE, &[Target::Random(400)]);
