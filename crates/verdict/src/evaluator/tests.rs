@@ -250,7 +250,7 @@ impl World {
 
     fn probe(&mut self, index: usize, ask: Option<Ask>) {
         let behavior = self.behavior(index, ask.is_some());
-        if behavior == Behavior::Dead {
+        if behavior == Behavior::Dead || ask.is_none() && self.is_busy(index) {
             return;
         }
         if matches!(behavior, Behavior::Paused | Behavior::BackedOff) {

@@ -2,10 +2,16 @@
 //!
 //! The agents run every confirmation that is requested, as those of release 0.6.0 do.
 
+mod long_calls;
+
+use std::collections::BTreeMap;
+
 use super::*;
 
 const MINUTE: Ms = 60 * SECOND;
 const STEP_TIMEOUT: Ms = 10 * SECOND;
+const CALL_TIMEOUT: Ms = MINUTE;
+const TOTAL_TIMEOUT: Ms = 90 * SECOND;
 /// When an agent reports that its scheduled probe is still running.
 const SLOW_AFTER: Ms = 3 * SECOND;
 /// The start of the fault, and of the first agent's probe.
@@ -20,6 +26,8 @@ pub(super) enum Trouble {
     SucceedsAfter(Ms),
     /// A call never returns, but the server answers other requests.
     ToolHangs,
+    /// A call succeeds after this long, and the server answers other requests meanwhile.
+    ToolTakes(Ms),
     /// The server accepts connections and answers nothing.
     Frozen,
 }
@@ -32,6 +40,10 @@ pub(super) struct SerialServer {
     longest_wait: Ms,
     handshakes: u64,
     calls: u64,
+    /// When the latest scheduled probe of each agent ends. The agent skips its slots until then.
+    scheduled_until: BTreeMap<usize, Ms>,
+    /// The start and the end of each confirmation with calls.
+    confirming_calls: Vec<(Ms, Ms)>,
 }
 
 impl SerialServer {
@@ -50,8 +62,9 @@ impl SerialServer {
         let (outcome, delay) = match trouble {
             Trouble::FailsAfter(delay) => (failed(Step::ToolsCall, Reason::ToolError), delay),
             Trouble::SucceedsAfter(delay) => (Outcome::Ok, delay),
+            Trouble::ToolTakes(delay) => return (Outcome::Ok, wait + delay),
             Trouble::ToolHangs | Trouble::Frozen => {
-                return (timeout(Step::ToolsCall), STEP_TIMEOUT);
+                return (timeout(Step::ToolsCall), wait + CALL_TIMEOUT);
             }
         };
 
@@ -71,11 +84,22 @@ impl World {
     ) -> (Outcome, Ms) {
         let with_calls = ask.is_none_or(|ask| ask.with_calls);
         let (outcome, took) = self.serial.serve(trouble, with_calls, self.now);
+        if ask.is_none() {
+            self.serial.scheduled_until.insert(index, self.now + took);
+        } else if with_calls {
+            let call = (self.now, self.now + took);
+            self.serial.confirming_calls.push(call);
+        }
         if ask.is_none() && took > SLOW_AFTER {
             self.events
                 .push((self.now + SLOW_AFTER, index, Event::Slow(self.now)));
         }
         (outcome, took)
+    }
+
+    /// Returns whether an agent's scheduled probe of the serial server is still running.
+    pub(super) fn is_busy(&self, index: usize) -> bool {
+        Some(&self.now) < self.serial.scheduled_until.get(&index)
     }
 
     fn suffer(&mut self, trouble: Trouble, duration: Ms) {
@@ -100,27 +124,31 @@ impl World {
 fn fleets() -> impl Iterator<Item = (u64, World)> {
     let fleets = [(1, 1), (2, 1), (2, 2), (3, 1), (3, 3), (4, 4)];
     fleets.into_iter().map(|(agents, sites)| {
-        let mut world = World::every(MINUTE, agents, |_, _| Behavior::Healthy);
-        let panel = (0..agents).map(|index| Witness {
-            agent: names()[index].clone(),
-            region: format!("region-{}", index % sites),
-            provider: format!("provider-{}", index % sites),
-            ..Witness::default()
-        });
-        world.evaluator.assign(panel.collect(), 0);
-        world.evaluator.policy.timeout = 30 * SECOND;
-        world.name = format!("{agents} agents at {sites} sites");
-
+        let mut world = fleet(agents, sites);
         world.run(START);
         (agents as u64, world)
     })
+}
+
+fn fleet(agents: usize, sites: usize) -> World {
+    let mut world = World::every(MINUTE, agents, |_, _| Behavior::Healthy);
+    let panel = (0..agents).map(|index| Witness {
+        agent: names()[index].clone(),
+        region: format!("region-{}", index % sites),
+        provider: format!("provider-{}", index % sites),
+        ..Witness::default()
+    });
+    world.evaluator.assign(panel.collect(), 0);
+    world.evaluator.policy.timeout = TOTAL_TIMEOUT;
+    world.name = format!("{agents} agents at {sites} sites");
+    world
 }
 
 #[test]
 fn slow_failing_tool_pages_with_at_most_twice_the_scheduled_calls() {
     let delays = [2, 4, 8].map(|seconds| Trouble::FailsAfter(seconds * SECOND));
     let mut wrong = Vec::new();
-    for trouble in delays.into_iter().chain([Trouble::ToolHangs]) {
+    for trouble in delays {
         for (agents, mut world) in fleets() {
             world.suffer(trouble, 270 * SECOND);
 
@@ -195,14 +223,15 @@ fn outage_of_a_slow_tool_widens_when_the_server_freezes() {
 
 #[test]
 fn first_success_restores_the_full_pace() {
-    for trouble in [
-        Trouble::FailsAfter(4 * SECOND),
-        Trouble::ToolHangs,
-        Trouble::Frozen,
+    // A hung call delays the next one until it has timed out.
+    for (trouble, recovery) in [
+        (Trouble::FailsAfter(4 * SECOND), 10 * SECOND),
+        (Trouble::ToolHangs, CALL_TIMEOUT + MINUTE),
+        (Trouble::Frozen, 10 * SECOND),
     ] {
         for (_, mut world) in fleets() {
             world.suffer(trouble, 3 * MINUTE);
-            world.suffer(Trouble::SucceedsAfter(0), 10 * SECOND);
+            world.suffer(Trouble::SucceedsAfter(0), recovery);
 
             let verdict = world.evaluator.standing().verdict;
             assert_eq!(verdict, Verdict::Up, "{trouble:?}, {}", world.name);

@@ -1,6 +1,7 @@
 //! Rule `Outage`: decides when an outage starts.
 
 mod ending;
+mod hung_tool;
 
 use model::verdict::Verdict;
 
@@ -68,7 +69,10 @@ pub(crate) fn find(view: &View, tally: &Tally, memory: &Memory) -> Option<Propos
 /// Proposes an outage if a quorum fails (rule `Outage`), or else if weaker evidence suffices (rule
 /// `WeakOutage`). If neither finds an outage, rule `Unserved` goes before their other verdicts.
 fn declared_outage(view: &View, tally: &Tally, memory: &Memory) -> Option<Proposal> {
-    match by_quorum(view, tally).or_else(|| weak_outage(view, tally)) {
+    let by_witnesses = by_quorum(view, tally)
+        .or_else(|| hung_tool::find(view, tally))
+        .or_else(|| weak_outage(view, tally));
+    match by_witnesses {
         Some(found) if found.verdict == Verdict::Outage => Some(found),
         other => backstop::find(view, tally, memory).or(other),
     }

@@ -44,15 +44,20 @@ pub(crate) fn has_outage_evidence(view: &View, level: usize) -> bool {
     }
     let weight = &view.samples.level(level).affected;
     let (failures, since) = weight.run;
-    let earlier = weight.spells.saturating_sub(1);
+    let is_long_run =
+        failures >= long_run_length(view, level) && weight.failed_at >= since + LONG_RUN;
+    is_long_run || weight.mostly_fails_since().is_some()
+}
+
+/// Returns how many failures in a row a run needs, in addition to lasting for [`LONG_RUN`].
+pub(super) fn long_run_length(view: &View, level: usize) -> u32 {
+    let earlier = view.samples.level(level).affected.spells.saturating_sub(1);
     // Each further failure of a call that cannot be confirmed costs a whole interval.
-    let needed = 2 + if view.policy.can_confirm(level) {
+    2 + if view.policy.can_confirm(level) {
         FAILURES_PER_SPELL * earlier
     } else {
         earlier.min(2)
-    };
-    let is_long_run = failures >= needed && weight.failed_at >= since + LONG_RUN;
-    is_long_run || weight.mostly_fails_since().is_some()
+    }
 }
 
 /// Returns until when a level is known to have hung, or 0 if its latest probe did not time out.
