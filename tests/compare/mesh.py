@@ -56,11 +56,17 @@ class Mesh:
             self.start_agent(agent)
         self._wait_for("the agents", lambda: self._connected_agents() == len(self._agents))
 
-    def start_agent(self, agent: Agent) -> None:
+    def start_agent(self, agent: Agent, clock_offset: str | None = None) -> None:
+        """Starts an agent. `clock_offset` moves its wall clock, in the notation of faketime, such as `-3h`."""
         name = agent.name
         options = f"--state-dir {name}.state --token-file {name}.token --resolver {RESOLVER}:53 --no-peers"
         program = self._binaries / "parallax-agent"
-        self._spawn(name, ["ip", "netns", "exec", name, program, *options.split(), *NETWORK_OPTIONS.split()])
+        command: list[str | Path] = ["ip", "netns", "exec", name]
+        if clock_offset:
+            # The program `faketime` would fork, so that signals would miss the agent.
+            library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+            command += ["env", f"LD_PRELOAD={library}", f"FAKETIME={clock_offset}", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+        self._spawn(name, [*command, program, *options.split(), *NETWORK_OPTIONS.split()])
 
     def kill_agent(self, agent: Agent) -> None:
         process = self._processes.pop(agent.name)

@@ -16,6 +16,8 @@ use futures_util::FutureExt as _;
 use model::{Reason, TargetUrl};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::monitor_memory::has_only_date_faults;
+
 /// A canary that has not responded within this time has failed. Allows for one lost packet.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 /// A lookup that ends within this time never costs the agent its vote.
@@ -141,25 +143,28 @@ async fn connect(
         Err(_) => known,
     };
     // Canaries come from the operator's own settings, so private addresses are allowed.
-    match dialer
-        .dial(
-            &endpoint,
-            Origin::Operator,
-            Alpn::Http1,
-            &addresses,
-            &|_| {},
-        )
-        .await
+    let dialing = dialer.dial(
+        &endpoint,
+        Origin::Operator,
+        Alpn::Http1,
+        &addresses,
+        &|_| {},
+    );
+    // A trusted certificate for the right name shows that the network works. If its dates failed the
+    // self-test, a wrong clock would excuse every failed connection.
+    if let Err(error) = dialing.await
+        && !error.tls.as_deref().is_some_and(has_only_date_faults)
     {
-        Ok(_) => Ok(match timeout_at(deadline, lookup).await {
-            Ok(Lookup::Skipped | Lookup::Resolved(..)) => Reached::Normally,
-            Ok(Lookup::Failed(_) | Lookup::TimedOut) | Err(_) => Reached::DespiteSlowLookup,
-        }),
-        Err(error) => Err(Unreached::Failed(format!(
+        return Err(Unreached::Failed(format!(
             "{}: {}",
             error.reason, error.detail
-        ))),
+        )));
     }
+
+    Ok(match timeout_at(deadline, lookup).await {
+        Ok(Lookup::Skipped | Lookup::Resolved(..)) => Reached::Normally,
+        Ok(Lookup::Failed(_) | Lookup::TimedOut) | Err(_) => Reached::DespiteSlowLookup,
+    })
 }
 
 #[cfg(test)]

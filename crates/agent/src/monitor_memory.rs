@@ -7,6 +7,7 @@ mod pause_limits;
 mod responder;
 mod responses;
 mod routes;
+mod server_clocks;
 mod slow;
 mod unusual;
 
@@ -21,6 +22,8 @@ use responder::ResponderLog;
 use responses::ResponseLog;
 pub(crate) use routes::MissingRoute;
 use routes::MissingRoutes;
+use server_clocks::ServerClocks;
+pub(crate) use server_clocks::has_only_date_faults;
 use slow::SlowDetector;
 use unusual::UnusualRequests;
 
@@ -37,6 +40,7 @@ pub(crate) struct MonitorMemory {
     pub(crate) other_monitors: OtherMonitors,
     pub(crate) missing_routes: MissingRoutes,
     pub(crate) dns_histories: DnsHistories,
+    pub(crate) server_clocks: ServerClocks,
 }
 
 impl MonitorMemory {
@@ -63,6 +67,7 @@ impl MonitorMemory {
             other_monitors,
             missing_routes,
             dns_histories,
+            server_clocks,
         } = self;
         responders.remove(monitor);
         responses.remove(monitor);
@@ -75,5 +80,6 @@ impl MonitorMemory {
         other_monitors.remove(monitor);
         missing_routes.remove(monitor);
         dns_histories.remove(monitor);
+        server_clocks.remove(monitor);
     }
 }

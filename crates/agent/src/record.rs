@@ -12,9 +12,8 @@ use model::internal::lacks_legacy_era;
 use model::report::{CheckReport, Tls};
 use model::{Outcome, Report, Step, TraceId};
 use probe::internal::{Readings, check_naming_clients};
-use rpc::internal::{
-    attach_failing_part, attach_lifetime, convert, result_check as result_check_message, v1,
-};
+use rpc::internal::result_check as result_check_message;
+use rpc::internal::{attach_call_limit, attach_failing_part, attach_lifetime, convert, v1};
 use rpc::limits;
 
 pub(crate) use cause::{Cause, Extent};
@@ -87,6 +86,7 @@ pub(crate) fn outcome(
     }
     convert::outcome_into(&report.outcome, &mut record);
     attach_lifetime(&mut record, report);
+    attach_call_limit(&mut record, readings.call_limit);
     let is_limited = report.outcome.reason() == Some(model::Reason::RateLimited);
     record.states_quota = is_limited.then_some(readings.is_own_limit);
     record.is_browser_challenge = readings.is_browser_challenge.then_some(true);
@@ -227,8 +227,7 @@ pub(crate) fn attestation(
 
 fn timings(report: &Report) -> Vec<v1::StepTiming> {
     let timings = report.steps.iter().flat_map(|step| {
-        let phases = step.phases_us.iter();
-        phases.map(|(phase, us)| v1::StepTiming {
+        step.phases_us.iter().map(|(phase, us)| v1::StepTiming {
             step: convert::step(step.step).into(),
             phase: convert::phase(*phase).into(),
             us: *us,

@@ -1,5 +1,5 @@
 //! Warns about the faults of agents: silence, packet loss, slow or failing DNS, unreachable
-//! canaries, a failed disk or proxy, a missing route, stalls, and a copied identity.
+//! canaries, a failed disk or proxy, a missing route, stalls, a copied identity, and a wrong clock.
 //!
 //! Each fault of each agent is a subject, so agents recover separately. Agents that get the same
 //! fault together form a *cohort*, which has one incident and one description.
@@ -55,11 +55,13 @@ pub enum Trouble {
     Stalls,
     /// Copies run, or have caused a lock.
     Identity,
+    /// The clock differs from the coordinator's.
+    Clock,
 }
 
 impl Trouble {
     /// Every kind of fault.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Silence,
         Self::Loss,
         Self::Dns,
@@ -69,6 +71,7 @@ impl Trouble {
         Self::Route,
         Self::Stalls,
         Self::Identity,
+        Self::Clock,
     ];
 
     /// Returns how long the fault must last to open an incident.
@@ -78,7 +81,7 @@ impl Trouble {
             // A burst stays in the agents' statistics for 5 minutes.
             Self::Loss => 6 * MINUTE,
             Self::Dns => 3 * MINUTE,
-            Self::Proxy | Self::Route => 2 * MINUTE,
+            Self::Proxy | Self::Route | Self::Clock => 2 * MINUTE,
             // These are certain once they are found, so the delay only lets agents share a warning.
             Self::Disk | Self::Stalls | Self::Identity => MINUTE / 2,
         }

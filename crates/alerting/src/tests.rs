@@ -95,6 +95,7 @@ fn scan(tracker: &mut Tracker, monitors: &[&str], votes: &[bool], from: Ms) {
             has_lost_route: false,
             is_loopback: false,
             was_never_allowed: false,
+            was_never_supported: false,
         }));
         let facts = Monitors(monitors, now);
         let polled = std::pin::pin!(tracker.handle_scan(&facts, findings))
@@ -221,6 +222,36 @@ fn page_about_a_monitor_with_only_outdated_agents_says_to_upgrade_them() {
 }
 
 #[test]
+fn a_limit_of_the_probe_pages_only_for_a_monitor_that_has_worked() {
+    for (has_worked, severity) in [(false, "warning"), (true, "critical")] {
+        let mut tracker = Tracker::default();
+        for minute in 0..=10 {
+            let mut findings = Findings::default();
+            findings.sights.push(Sight {
+                name: "docs".into(),
+                has_live_agent: true,
+                has_reporting_agent: true,
+                overdue: Some(MINUTE),
+                unserved_since: None,
+                has_lost_route: false,
+                is_loopback: false,
+                was_never_allowed: false,
+                // After a restart, the evaluator has no results for a while.
+                was_never_supported: !has_worked && minute < 8,
+            });
+            let facts = Monitors(&["docs"], START + minute * MINUTE);
+            let scan = std::pin::pin!(tracker.handle_scan(&facts, findings));
+            let polled = scan.poll(&mut Context::from_waker(Waker::noop()));
+            assert_eq!(polled, Poll::Ready(Ok(())));
+        }
+
+        let records = tracker.engine.records();
+        let severities = Vec::from_iter(records.map(|record| record.header.severity.to_string()));
+        assert_eq!(severities, [severity]);
+    }
+}
+
+#[test]
 fn a_loopback_monitor_that_no_agent_was_ever_allowed_to_reach_only_warns() {
     for (loopback_minutes, severity) in [(11, "warning"), (8, "critical"), (0, "critical")] {
         let mut tracker = Tracker::default();
@@ -237,6 +268,7 @@ fn a_loopback_monitor_that_no_agent_was_ever_allowed_to_reach_only_warns() {
                 has_lost_route: false,
                 is_loopback: minute < loopback_minutes,
                 was_never_allowed: is_live,
+                was_never_supported: false,
             });
             let facts = Monitors(&["docs"], START + minute * MINUTE);
             let scan = std::pin::pin!(tracker.handle_scan(&facts, findings));

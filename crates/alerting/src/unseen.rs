@@ -50,6 +50,8 @@ pub struct Sight {
     pub is_loopback: bool,
     /// The result of [`was_never_allowed`](verdict::internal::was_never_allowed).
     pub was_never_allowed: bool,
+    /// The result of [`was_never_supported`](verdict::internal::was_never_supported).
+    pub was_never_supported: bool,
 }
 
 /// Why a monitor has no evidence.
@@ -125,6 +127,16 @@ fn loopback_condition(gap: &Gap) -> Condition {
     }
 }
 
+/// Returns the problem of a monitor that a limit of the probe has kept from ever working.
+fn unsupported_condition(gap: &Gap) -> Condition {
+    let headline = "has never been probed in full, because of a limit of the probe";
+    let summary = "The server may work for other clients, but an outage would not be detected";
+    Condition {
+        group: Group::Lasting("unsupported".to_owned()),
+        ..warning("no_usable_evidence", headline, summary, gap.since)
+    }
+}
+
 /// Returns the one problem that the mesh's owners get for the gaps of all monitors.
 fn mesh_condition(gap: &Gap) -> Condition {
     let title = if gap.is_coordinator_cut {
@@ -164,6 +176,9 @@ pub(crate) struct Gap {
     /// Whether no agent was ever allowed to reach its loopback URL. It is stored because only live agents show it.
     #[serde(default)]
     is_unreachable_loopback: bool,
+    /// Whether a limit of the probe has kept the monitor from ever working. It is stored for the same reason.
+    #[serde(default)]
+    is_unsupported: bool,
 }
 
 impl Gap {
@@ -249,6 +264,8 @@ impl Tracker {
                 Signal::Failing(lost_route_condition(&gap))
             } else if is_due && gap.is_unreachable_loopback {
                 Signal::Failing(loopback_condition(&gap))
+            } else if is_due && gap.is_unsupported {
+                Signal::Failing(unsupported_condition(&gap))
             } else if is_due {
                 Signal::Failing(obstacle.condition(&gap, facts.upgrade_advice(&sight.name)))
             } else {
@@ -303,12 +320,14 @@ impl Tracker {
             return_waited: None,
             is_coordinator_cut: findings.is_coordinator_cut,
             is_unreachable_loopback: sight.is_loopback && sight.was_never_allowed,
+            is_unsupported: sight.was_never_supported,
         };
         if let Some(known) = self.graces.gaps.get(&*sight.name) {
             gap.since = known.since.min(now);
             gap.head_start = known.head_start;
             gap.return_waited = known.return_waited;
             gap.is_unreachable_loopback |= sight.is_loopback && known.is_unreachable_loopback;
+            gap.is_unsupported |= known.is_unsupported;
             // A shorter interval must not turn the wait that the longer one allowed into a page.
             let allowed = known.probe_time.saturating_sub(probe_time);
             gap.lasted = (known.lasted.saturating_sub(allowed) + elapsed).min(DELAY + probe_time);

@@ -11,6 +11,8 @@ model::closed_words! {
         Stalls = "stalls",
         /// Several running processes use the agent's identity.
         Copied = "copied",
+        /// The host's clock differs from the coordinator's by more than a minute.
+        Clock = "clock",
     }
 }
 
@@ -23,6 +25,7 @@ impl HostFault {
             Self::NoIpv6 => "no IPv6 route",
             Self::Stalls => "host stalls",
             Self::Copied => "several hosts use this identity",
+            Self::Clock => "clock differs from the coordinator's",
         }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use api_types::member_facts::AddressChange;
 use api_types::rollout::Rollout;
+use model::internal::CallLimit;
 use model::verdict::Verdict;
 use model::{Era, Reason};
 use verdict::Ms;
@@ -100,6 +101,8 @@ pub enum Cause {
     Checks,
     /// Checks show that some users are not served, or that the server is unprotected.
     Harm(Harm),
+    /// A tool needs what the probe cannot do.
+    CallLimit(CallLimit),
     /// A rollout is stuck.
     MixedRollout,
     /// The server denies the monitor access.
@@ -169,7 +172,7 @@ impl Assessment {
                 delay: 0,
                 service: Service::Partial,
             };
-        } else if matches!(self.cause, Cause::Harm(_)) {
+        } else if matches!(self.cause, Cause::Harm(_) | Cause::CallLimit(_)) {
             row.delay = HARM_DELAY.max(self.span);
         } else if self.verdict == Verdict::Partial && self.cause == Cause::Addresses {
             row.delay = ADDRESS_DELAY;

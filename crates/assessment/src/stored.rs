@@ -1,6 +1,7 @@
 //! The form in which an incident's member stores its assessment. The codes are part of the API.
 
 use api_types::member_facts::{FailingCount, MemberFacts};
+use model::internal::CallLimit;
 use model::verdict::Verdict;
 use verdict::internal::{Harm, Weakness};
 
@@ -71,6 +72,9 @@ codes! { Cause {
     Harm(Harm::LegacyDown) = "legacy_era_down",
     Harm(Harm::ModernDown) = "modern_era_down",
     Harm(Harm::RequiredClients) = "required_clients",
+    CallLimit(CallLimit::Input) = "call_needs_input",
+    CallLimit(CallLimit::Extension) = "call_needs_extension",
+    CallLimit(CallLimit::Size) = "result_too_large",
     Lockout(Lockout::IssuerDown) = "issuer_down",
     Lockout(Lockout::NewTokenRejected) = "new_token_rejected",
     Lockout(Lockout::NewDemand) = "new_demand",

@@ -2,6 +2,7 @@
 
 use api_types::member_facts::AddressChange;
 use model::Era;
+use model::internal::CallLimit;
 use model::verdict::Verdict;
 use verdict::internal::{Finding, Harm, Symptom};
 
@@ -109,6 +110,7 @@ impl Assessment {
             }
             Cause::Checks => format!("{is} failing checks that affect clients"),
             Cause::Harm(harm) => format!("{is} {}", describe_harm(harm, self.working_era)),
+            Cause::CallLimit(limit) => format!("{has} a tool that {}", limit.predicate()),
             Cause::MixedRollout => match &self.rollout {
                 Some(rollout) => behind_headline(rollout, number),
                 None => format!("{has} a rollout that is stuck between versions"),
@@ -158,6 +160,12 @@ impl Assessment {
             }
             (Cause::Lockout(Lockout::NewDemand), ..) => {
                 "If the login is intended, set `login_check: true` on the monitor or give it a credential"
+            }
+            (Cause::CallLimit(CallLimit::Size), ..) => {
+                "This is a limit of the probe, and no downtime. Gates do not promote until the monitor calls something with a smaller result"
+            }
+            (Cause::CallLimit(_), ..) => {
+                "This is a limit of the probe, and no downtime. Gates do not promote until the probe can complete the call, or the monitor calls another tool"
             }
             (Cause::Unaccepted, ..) => {
                 "No probe has succeeded with this URL and credential, so check them"

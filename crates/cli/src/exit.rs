@@ -1,6 +1,6 @@
 //! Exit statuses. Scripts and CI pipelines depend on them, so they are documented and never change.
 
-use model::{Class, Outcome, Reason};
+use model::{Class, Failure, Outcome, Reason, Step};
 
 /// Success.
 pub(crate) const HEALTHY: u8 = 0;
@@ -10,7 +10,8 @@ pub(crate) const UNHEALTHY: u8 = 1;
 pub(crate) const USAGE: u8 = 2;
 /// The target is degraded and `--fail-on degraded` was given.
 pub(crate) const DEGRADED: u8 = 3;
-/// The server rejected the probe because of authorization, a rate limit or a firewall.
+/// The server rejected the probe because of authorization, a rate limit or a firewall, or a tool needs
+/// input or an extension that the probe cannot supply.
 pub(crate) const REFUSED: u8 = 4;
 /// DNS, TCP, TLS or the configured proxy failed.
 pub(crate) const UNREACHABLE: u8 = 5;
@@ -43,6 +44,11 @@ pub(crate) const fn for_outcome(outcome: &Outcome, fail_on_degraded: bool) -> u8
             reason: Reason::BudgetExceeded,
         } => UNHEALTHY,
         Outcome::Inconclusive { .. } => INTERNAL,
+        Outcome::Failed(Failure {
+            step: Step::ToolsCall,
+            reason: Reason::McpInputRequired | Reason::McpCapabilityRequired,
+            ..
+        }) => REFUSED,
         Outcome::Failed(failure) => {
             if failure.reason.is_timeout() {
                 return TIMEOUT;

@@ -1,6 +1,7 @@
 //! Connected agents: their streams, failure domains and peers, and the commands sent to them.
 
 pub(crate) mod capabilities;
+mod clocks;
 pub(crate) mod commands;
 pub(crate) mod connections;
 pub(crate) mod contacts;

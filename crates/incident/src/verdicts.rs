@@ -116,7 +116,7 @@ impl VerdictChange {
             // It lasts until an edit, so it must not share an alert with a passing refusal.
             (Cause::Unaccepted, _) => format!("setup {hosting}"),
             (Cause::SlowPath | Cause::LossyPath, _) => format!("path {scope}"),
-            (Cause::Harm(_), _) => format!("{scope} {hosting}"),
+            (Cause::Harm(_) | Cause::CallLimit(_), _) => format!("{scope} {hosting}"),
             (Cause::NoVerdict, _) => format!("unknown {reason}"),
             (_, verdict) => format!("{verdict} {hosting}"),
         })

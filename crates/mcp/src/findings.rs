@@ -1,10 +1,12 @@
 //! Step reports and check results, collected while a probe runs.
 
 mod merge;
+pub(crate) mod readings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use model::internal::CallLimit;
 use model::report::{CheckReport, ServerInfo, StepReport};
 use model::{
     CheckId, Client, Era, Failure, ListKind, Phase, Reason, Revision, Severity, Step, Transport,
@@ -63,6 +65,10 @@ pub struct Findings {
     pub(crate) judged_calls: JudgedCalls,
     /// The tools whose results a limit of the prober kept from being checked.
     pub(crate) unchecked_tools: BTreeSet<String>,
+    /// The first limit that kept a call from being completed.
+    call_limit: Option<CallLimit>,
+    /// The latest `Date` header as the time since the Unix epoch, and when it arrived.
+    server_date: Option<(Duration, std::time::Instant)>,
     pub(crate) untimed: Duration,
     /// Describes the tools that are not on the first page.
     pub(crate) later_tools: Option<String>,

@@ -55,6 +55,7 @@ mod valid_schemas;
 pub mod internal {
     pub use crate::additions::{Addition, Part};
     pub use crate::call_result::{CallResult, PlainError, take_call_results};
+    pub use crate::findings::readings::{call_limit, server_date};
     pub use crate::findings::{exempt_legacy_clients, unchecked_tools, undecided_check, untimed};
     pub use crate::json_text::JsonText;
     pub use crate::listing::take_later_tools;

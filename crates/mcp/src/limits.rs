@@ -11,6 +11,10 @@ pub const MAX_BODY_BYTES: usize = 4 << 20;
 /// of small frames could keep an agent reading until the probe times out.
 pub const MAX_PROBE_BYTES: u64 = 16 << 20;
 
+/// Maximum size of a tool's result that is read to its end and discarded. No string in Node.js can be
+/// longer, so a larger result counts as endless.
+pub(crate) const MAX_DISCARDED_BYTES: usize = 512 << 20;
+
 /// Extra bytes that may be read beyond [`MAX_PROBE_BYTES`] to close each session.
 pub const CLOSE_BYTES: u64 = 64 << 10;
 

@@ -5,6 +5,7 @@ mod compressed;
 mod decoder;
 mod encoding;
 mod messages;
+mod oversized;
 mod read;
 mod size_limit;
 
@@ -24,7 +25,7 @@ use crate::sse;
 use encoding::Encoding;
 use messages::mismatch;
 pub(crate) use messages::{match_id, stream_messages};
-use size_limit::SizeLimit;
+pub(crate) use size_limit::SizeLimit;
 
 /// The kind of response that a request expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +119,12 @@ pub(crate) struct Reader {
     unexpected: Option<(Response, Fault)>,
     /// The fault of the last event that was skipped because it is not a JSON-RPC message.
     stray_event: Option<Fault>,
+    /// Whether the response is that of a tool call, whose result may exceed the size limit.
+    awaits_call: bool,
+    /// Set while such a result is discarded.
+    discards_until: Option<oversized::ResultEnd>,
+    /// The discarded bytes that have not been reported yet.
+    discarded: usize,
 }
 
 impl Reader {
@@ -134,6 +141,9 @@ impl Reader {
             largest_event: 0,
             unexpected: None,
             stray_event: None,
+            awaits_call: matches!(step, Step::ToolsCall),
+            discards_until: None,
+            discarded: 0,
         }
     }
 
@@ -231,7 +241,9 @@ impl Reader {
         chunk: &[u8],
         findings: &mut Findings,
     ) -> Result<ChunkOutput, Fault> {
-        if self.is_compressed() {
+        if self.is_discarding() {
+            return self.discard(chunk).map(|()| ChunkOutput::default());
+        } else if self.is_compressed() {
             return self.compressed_chunk(chunk, findings);
         }
         self.plain_chunk(chunk, findings)
@@ -244,6 +256,17 @@ impl Reader {
     }
 
     fn plain_chunk(&mut self, chunk: &[u8], findings: &mut Findings) -> Result<ChunkOutput, Fault> {
+        if self.is_call_oversized(chunk.len()) {
+            return self.start_discarding(chunk, findings);
+        }
+        self.buffer_chunk(chunk, findings)
+    }
+
+    fn buffer_chunk(
+        &mut self,
+        chunk: &[u8],
+        findings: &mut Findings,
+    ) -> Result<ChunkOutput, Fault> {
         self.received = self.received.saturating_add(chunk.len());
         if self.sse.is_some() {
             return self.stream_chunk(chunk, findings);
@@ -269,6 +292,9 @@ impl Reader {
 
     /// Handles the end of the body.
     pub(crate) fn handle_end(&mut self, findings: &mut Findings) -> Result<Reply, Fault> {
+        if let Some(fault) = self.finish_discarding() {
+            return Err(fault);
+        }
         self.finish_decoding()?;
         // Truncated compressed data is only fatal if part of the response is missing.
         self.finish_body(findings).map_err(|fault| {

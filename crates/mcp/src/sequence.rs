@@ -1,6 +1,7 @@
 //! The probe's state and the event handlers that the driver calls. Submodules implement the steps.
 
 mod affinity;
+mod call_limits;
 mod cancel;
 mod captures;
 mod close;
@@ -44,7 +45,7 @@ mod workarounds;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use model::internal::PathBudget;
+use model::internal::{CallLimit, PathBudget};
 use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
 use serde_json::Value;
 
@@ -75,6 +76,8 @@ pub struct Sequence {
     workarounds: Vec<workarounds::Workaround>,
     /// The bytes that decompression has produced since the driver last asked.
     decoded: usize,
+    /// The bytes of oversized results that were discarded since the driver last asked.
+    discarded: usize,
     deadline: Instant,
     next_exchange: u32,
     next_id: i64,
@@ -96,6 +99,8 @@ pub struct Sequence {
     called: Vec<usize>,
     /// How many times the current call has requested input.
     input_rounds: u32,
+    /// What the server has asked of the probe during the current call, and was refused.
+    refused_request: Option<CallLimit>,
     /// Values captured from tool results for use in later calls.
     captured: BTreeMap<String, Value>,
     skips: captures::Skips,
@@ -223,7 +228,9 @@ impl Sequence {
         };
         let progress = reader.handle_chunk(chunk, findings);
         let (received, decoded) = (reader.received(), reader.take_decoded());
+        let discarded = reader.take_discarded();
         self.decoded = self.decoded.saturating_add(decoded);
+        self.discarded = self.discarded.saturating_add(discarded);
         if self.is_listener(exchange) {
             return match progress {
                 Ok(progress) => self.dispatch_listener(&progress, now),
@@ -248,6 +255,12 @@ impl Sequence {
     /// counts them towards [`crate::limits::MAX_PROBE_BYTES`].
     pub fn take_decoded_bytes(&mut self) -> usize {
         std::mem::take(&mut self.decoded)
+    }
+
+    /// Returns the number of bytes of oversized results that were discarded since the last call. They
+    /// do not count towards [`crate::limits::MAX_PROBE_BYTES`].
+    pub fn take_discarded_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.discarded)
     }
 
     /// Handles the end of a response body.

@@ -24,6 +24,7 @@
 
 mod allowance;
 pub mod argument_secrets;
+mod call_limit;
 pub mod challenge;
 pub mod check;
 pub mod client;
@@ -91,6 +92,7 @@ pub mod internal {
         pub use crate::response::*;
     }
 
+    pub use crate::call_limit::CallLimit;
     pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
     pub use crate::client::{is_old_revision, lacks_legacy_era};
     pub use crate::durations::{backoff, long_duration, short_duration};

@@ -131,6 +131,7 @@ impl EventLoop {
                 sequence.handle_failure(exchange, fault.reason, fault.detail, at);
             }
         }
+        self.link.meter.release(sequence.take_discarded_bytes());
     }
 
     fn send(&mut self, exchange: ExchangeId, request: Request) {

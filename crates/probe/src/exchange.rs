@@ -26,6 +26,12 @@ use crate::link::{Link, Sender};
 use crate::network::HostHeader;
 use crate::timestamps::SocketTimestamps;
 
+/// A chunk above this size waits for the driver. A full queue of them would reach the probe's read limit
+/// before the state machine could discard them.
+const LARGE_CHUNK_BYTES: usize = 32 << 10;
+/// Maximum number of events that stay queued after such a chunk.
+const MAX_QUEUED_AFTER_LARGE_CHUNK: usize = 8;
+
 /// A timestamped event of an exchange.
 #[derive(Debug)]
 pub(crate) struct Event {
@@ -81,6 +87,16 @@ impl EventSink {
         };
         // The receiver is gone once the probe has ended.
         let _ = self.events.send(event).await;
+    }
+
+    /// Waits until the driver has handled all but a few of the queued events.
+    async fn wait_for_driver(&self) {
+        let free = self
+            .events
+            .max_capacity()
+            .saturating_sub(MAX_QUEUED_AFTER_LARGE_CHUNK);
+        // The receiver is gone once the probe has ended.
+        let _ = self.events.reserve_many(free).await;
     }
 
     fn phase(&self, phase: Phase, at: Instant) {
@@ -169,7 +185,11 @@ async fn perform(
         .await;
     while let Some(data) = body.next(progress.is_cut()).await.transpose()? {
         progress.record(&data);
+        let is_large = data.len() > LARGE_CHUNK_BYTES;
         sink.emit(EventKind::Chunk(data), now()).await;
+        if is_large {
+            sink.wait_for_driver().await;
+        }
     }
     let ended = now();
     // Return the connection before reporting the end, so that the next request can reuse it.

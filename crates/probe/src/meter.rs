@@ -31,6 +31,8 @@ pub(crate) struct Meter(Arc<Counters>);
 struct Counters {
     read: AtomicU64,
     decoded: AtomicU64,
+    /// The part of `read` and `decoded` that belongs to oversized results, which are not held.
+    discarded: AtomicU64,
     limit: AtomicU64,
     /// This probe's reservation in the shared budget, if there is such a budget.
     share: Option<ByteShare>,
@@ -47,6 +49,7 @@ impl Meter {
         Self(Arc::new(Counters {
             read: AtomicU64::new(0),
             decoded: AtomicU64::new(0),
+            discarded: AtomicU64::new(0),
             limit: AtomicU64::new(limit),
             share,
             reserved: AtomicU64::new(UNRESERVED_BYTES),
@@ -61,7 +64,13 @@ impl Meter {
 
     /// Returns the number of bytes that count towards the limits.
     fn used(&self) -> u64 {
-        self.read() + self.0.decoded.load(Ordering::Relaxed)
+        let counted = self.read() + self.0.decoded.load(Ordering::Relaxed);
+        counted.saturating_sub(self.0.discarded.load(Ordering::Relaxed))
+    }
+
+    /// Stops counting bytes that the state machine has discarded.
+    pub(crate) fn release(&self, bytes: usize) {
+        self.0.discarded.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Counts bytes that decompression produced. Returns `false` if they exceed a limit.

@@ -143,8 +143,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     let checks = findings.examined(&plan.severities);
     let era = era_of(&findings, &checks);
     let total_us: u64 = findings.steps.iter().map(|step| step.total_us).sum();
-    let retry_after = |result| health_retry_after(result, &plan);
-    let from_health = health.as_ref().and_then(retry_after);
+    let from_health = health.as_ref().and_then(|it| health_retry_after(it, &plan));
     let mut instances = instances(facts.instances, findings.instances, health.as_ref()).into_iter();
     let mut report = Report {
         schema_version: SCHEMA_VERSION,

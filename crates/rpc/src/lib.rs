@@ -4,6 +4,7 @@
 //! This is the only interface between agent and coordinator. Fields may be added but never changed
 //! or removed. A test enforces this by comparing `proto/` with the committed descriptor set.
 
+mod call_limit;
 mod challenge;
 pub mod convert;
 mod failing_part;
@@ -22,6 +23,7 @@ pub use response::mask_secrets;
 /// Internal to Parallax. These items can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::call_limit::{attach_call_limit, call_limit_of};
     pub use crate::challenge::is_browser_challenge;
     pub use crate::failing_part::{attach_failing_part, issuer_host, working_era};
     pub use crate::lifetime::{attach_lifetime, lifetime_of};

@@ -6,6 +6,7 @@
 //!
 //! Some faults show in the probe's own [`HostFacts`], and others in the self-test that follows it.
 
+mod clock;
 mod facts;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use model::{CheckId, Class, Outcome, Reason};
 use crate::agent_set::AgentSet;
 use crate::stages::evidence::Ballots;
 use crate::{Attested, Ms};
+pub use clock::{ClockFacts, clocks_agree};
 pub use facts::{Canaries, Durations, HostFacts, PreviousRoute};
 
 /// A resolver that takes this long for the canaries' names can also lose a query.
@@ -38,6 +40,8 @@ pub enum Excuse {
     LostRoute,
     /// The process shares its identity with another, and has never reached the server.
     Copy,
+    /// The host's clock is outside the dates of a certificate that is valid.
+    Clock,
 }
 
 /// Returns whether the other side said nothing, or closed the connection, as it does with a slow client.
@@ -61,7 +65,8 @@ fn is_response(reason: Reason, host: &HostFacts) -> bool {
 
 impl Excuse {
     /// Every excuse.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
+        Self::Clock,
         Self::Copy,
         Self::NoRoute,
         Self::LostRoute,
@@ -80,6 +85,7 @@ impl Excuse {
     /// Returns the faults that a probe's facts show.
     pub(crate) fn shown_by(host: &HostFacts) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(move |excuse| match excuse {
+            Self::Clock => host.has_wrong_clock,
             Self::Copy => host.is_unproven_copy,
             Self::NoRoute => matches!(
                 host.unsent,
@@ -97,12 +103,13 @@ impl Excuse {
     pub(crate) const fn is_sporadic(self) -> bool {
         match self {
             Self::Stall | Self::Lag | Self::SlowResolver | Self::Copy => true,
-            Self::CutOff | Self::NoRoute | Self::LostRoute => false,
+            Self::CutOff | Self::NoRoute | Self::LostRoute | Self::Clock => false,
         }
     }
 
     fn can_cause(self, reason: Reason, host: &HostFacts) -> bool {
         match self {
+            Self::Clock => matches!(reason, Reason::TlsCertExpired | Reason::TlsCertNotYetValid),
             Self::Stall | Self::Lag => is_silence(reason, host),
             Self::NoRoute | Self::LostRoute | Self::Copy => !is_response(reason, host),
             // A slow lookup can also leave too little time for a later phase.
@@ -128,9 +135,12 @@ impl Excuse {
                 CheckId::PerfTotal | CheckId::PerfStep | CheckId::PerfTtfb
             ),
             // The agent subtracts stalls and slow lookups before it applies a limit.
-            Self::Stall | Self::SlowResolver | Self::NoRoute | Self::LostRoute | Self::Copy => {
-                false
-            }
+            Self::Stall
+            | Self::SlowResolver
+            | Self::NoRoute
+            | Self::LostRoute
+            | Self::Copy
+            | Self::Clock => false,
         }
     }
 

@@ -108,7 +108,7 @@ pub mod internal {
         finding_list, network_findings, rollout, stop_address_checks, usual_round_trips,
     };
     pub use crate::evaluator::overdue::{
-        has_lost_route, overdue_evidence, unserved_since, was_never_allowed,
+        has_lost_route, overdue_evidence, unserved_since, was_never_allowed, was_never_supported,
     };
     pub use crate::evaluator::probe_result::{
         ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
@@ -119,7 +119,8 @@ pub mod internal {
         UsualLatency, accept_slowdown, handle_other_work, slow_probes, usual_latencies,
     };
     pub use crate::excuse::{
-        Canaries, Durations, Examination, Excuse, HostFacts, PreviousRoute, removes_vote,
+        Canaries, ClockFacts, Durations, Examination, Excuse, HostFacts, PreviousRoute,
+        clocks_agree, removes_vote,
     };
     pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
     pub use crate::labels::{

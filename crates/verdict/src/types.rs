@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use model::internal::CallLimit;
 use model::report::ServerInfo;
 use model::{Outcome, Step};
 
@@ -112,6 +113,8 @@ pub struct Seen {
     pub retry_after: Option<Ms>,
     /// Whether a firewall refused the probe with a test that only a browser can pass.
     pub is_browser_challenge: bool,
+    /// What a tool needs that the probe cannot do, if that is why `call.expected` has not passed.
+    pub call_limit: Option<CallLimit>,
     /// The edge that responded: a resolved address, or a name taken from the response.
     pub edge: Option<String>,
     /// The server instance that responded, if the response identifies it.
@@ -131,6 +134,7 @@ impl Default for Seen {
             confirms: None,
             retry_after: None,
             is_browser_challenge: false,
+            call_limit: None,
             edge: None,
             instance: None,
             server: None,

@@ -1,7 +1,7 @@
 //! What is wrong on an agent's host, and what that does to its probes and its self-test.
 
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::{Canaries, Durations, HostFacts, PreviousRoute};
+use verdict::internal::{Canaries, ClockFacts, Durations, HostFacts, PreviousRoute};
 use verdict::{Seen, SelfTest};
 
 use crate::agents;
@@ -76,6 +76,8 @@ pub(crate) enum Trouble {
     PreviousRelease,
     /// The agent is in the server's own network.
     Inside,
+    /// The host's clock is a year ahead, so it rejects the server's certificate as expired.
+    WrongClock,
 }
 
 /// Why a stopped server cannot be reached, if it does not refuse connections.
@@ -195,6 +197,29 @@ impl Host {
         };
         fail(seen, phase, reason);
         circumstance
+    }
+
+    /// Fails a probe that gets as far as the certificate, if this host's clock is wrong. Returns whether
+    /// the coordinator blames that clock. The server's `Date` header agrees with the coordinator.
+    pub(crate) fn misread_certificate(&self, seen: &mut Seen) -> bool {
+        const DAY: i64 = 86_400;
+        let reason = seen.outcome.reason();
+        let is_expired = reason == Some(Reason::TlsCertExpired);
+        let gets_certificate = is_expired || reason.map(Reason::class) != Some(Class::Network);
+        if !self.has(Trouble::WrongClock) || !gets_certificate {
+            return false;
+        }
+
+        fail(seen, Phase::Tls, Reason::TlsCertExpired);
+        let now = (seen.began / SECOND).cast_signed();
+        let not_after = if is_expired { now - 1 } else { now + 60 * DAY };
+        let facts = ClockFacts {
+            validity: not_after - 90 * DAY..=not_after,
+            coordinator_time: now,
+            server_time: Some(now),
+            has_agreeing_agent: false,
+        };
+        facts.blame_agent()
     }
 
     /// Returns the facts that the agent reports. The previous release reports none, and excuses the

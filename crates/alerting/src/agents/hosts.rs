@@ -81,6 +81,17 @@ pub(super) fn describe_stalls(who: &Who) -> (String, String) {
     (title, summary)
 }
 
+pub(super) fn describe_clock(who: &Who) -> (String, String) {
+    let title = who.title_with("has a clock that differs", "have clocks that differ")
+        + " from the coordinator's";
+    let summary = format!(
+        "The time on {} differs from the coordinator's by more than a minute, so valid certificates \
+         may be rejected there. Run `timedatectl` on both hosts, and enable NTP on the one that is wrong",
+        who.list
+    );
+    (title, summary)
+}
+
 pub(super) fn describe_canaries(who: &Who) -> (String, String) {
     let title = who.title_with("cannot reach its canaries", "cannot reach their canaries");
     let summary = format!(

@@ -196,6 +196,7 @@ impl<'a> Survey<'a> {
             Trouble::Disk => self.has_disk_failed.get(&agent.name).copied(),
             _ if agent.is_silent() => None,
             Trouble::Route => has(&[HostFault::NoIpv4, HostFault::NoIpv6]),
+            Trouble::Clock => has(&[HostFault::Clock]),
             Trouble::Stalls => has(&[HostFault::Stalls]),
             Trouble::Identity => has(&[HostFault::Copied]),
             Trouble::Proxy => self.proxy_faults.get(&agent.name).map(Option::is_some),

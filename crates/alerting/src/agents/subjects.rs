@@ -18,6 +18,7 @@ impl Trouble {
             Self::Route => "route",
             Self::Stalls => "scheduler",
             Self::Identity => "identity",
+            Self::Clock => "clock",
         }
     }
 

@@ -106,6 +106,7 @@ impl World {
                 has_lost_route: false,
                 is_loopback: false,
                 was_never_allowed: false,
+                was_never_supported: false,
             });
             let facts = Monitors(&["docs"], self.now);
             let polled = std::pin::pin!(self.tracker.handle_scan(&facts, findings))

@@ -95,6 +95,7 @@ pub(super) fn describe(trouble: Trouble, cohort: &Cohort, survey: &Survey) -> Co
         Trouble::Proxy => ("agent_proxy", proxy(&who, cohort, survey)),
         Trouble::Route => ("agent_route", survey.hosts.describe_routes(&who)),
         Trouble::Stalls => ("agent_stalls", super::hosts::describe_stalls(&who)),
+        Trouble::Clock => ("agent_clock", super::hosts::describe_clock(&who)),
         Trouble::Identity => survey.hosts.describe_identity(&who),
     };
     warning(reason, title, summary, cohort.since)

@@ -201,6 +201,9 @@ fn degradation(label: Option<VerdictCause>, scope: Option<&str>) -> (Impact, Cau
         (Some(VerdictCause::Latency), true) => (Impact::NoUsers, Cause::SlowPath),
         (Some(VerdictCause::Latency), false) => (Impact::Slow, Cause::Latency),
         (Some(VerdictCause::Loss), _) => (Impact::NoUsers, Cause::LossyPath),
+        (Some(VerdictCause::Checks), _) if let Some(Ok(limit)) = scope.map(str::parse) => {
+            (Impact::NoUsers, Cause::CallLimit(limit))
+        }
         (Some(VerdictCause::Checks), _) => (
             Impact::SomeClients,
             Harm::of(scope).map_or(Cause::Checks, Cause::Harm),

@@ -158,6 +158,11 @@ fn protocol(reason: Reason, report: &Report, given: &Circumstances) -> String {
             "if several processes serve this URL, route each session to one of them, or make the server stateless"
         }
         Reason::McpRpcError | Reason::McpInitRejected => READ_LOG,
+        Reason::McpInputRequired | Reason::McpCapabilityRequired
+            if report.failed_step().is_some_and(|it| it.step == Step::ToolsCall) =>
+        {
+            "the server may work for other clients; change the call as described above. --list-tools shows the other tools"
+        }
         _ => "correct the server, or a proxy that changes its responses; the failed check cites the specification",
     }
     .to_owned()

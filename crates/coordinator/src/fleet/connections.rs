@@ -49,8 +49,7 @@ pub(crate) struct AgentView {
     /// When the coordinator last received a message from the agent, in seconds since the Unix
     /// epoch.
     pub(crate) heard_at: f64,
-    /// How far the agent's clock is ahead of the coordinator's, in seconds. It does not affect
-    /// verdicts.
+    /// How far the agent's clock is ahead of the coordinator's, in seconds.
     pub(crate) clock_offset_seconds: Option<f64>,
     /// The number of records in the agent's spool, its buffer of results awaiting upload.
     pub(crate) spool_records: u64,

@@ -1,5 +1,5 @@
-//! What agents report about their own settings and about the monitors that they reject. It is used
-//! only for warnings, never for verdicts.
+//! What agents report about their own settings and about the monitors that they reject. Verdicts use
+//! only the copies and the clocks.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -9,6 +9,7 @@ use dial::Allow;
 use model::Monitor;
 use parking_lot::Mutex;
 use rpc::internal::v1;
+use verdict::internal::clocks_agree;
 
 use super::copies::Processes;
 
@@ -52,6 +53,8 @@ struct Report {
     has_disk_failed: Option<bool>,
     /// How long the agent takes to resolve a canary's name.
     dns_us: Option<u64>,
+    /// How far the agent's clock is ahead of the coordinator's.
+    clock_offset_seconds: Option<i64>,
     /// The generation and the problem of each monitor that the agent rejected on its current stream.
     rejected: BTreeMap<String, (u64, String)>,
 }
@@ -105,7 +108,11 @@ impl AgentReports {
 
     /// Records the faults of the host that a heartbeat shows.
     pub(crate) fn record_host(&self, agent: &str, heartbeat: &v1::Heartbeat, now: Instant) {
+        let own_seconds = telemetry::clock::wall().as_second();
+        let offset =
+            (heartbeat.wall_unix_ms != 0).then(|| heartbeat.wall_unix_ms / 1000 - own_seconds);
         self.update(agent, |report| {
+            report.clock_offset_seconds = offset;
             // A name that has moved to an address without a route is no fault of the host.
             let lacks = |lacks: Option<bool>| Some(lacks? && !heartbeat.are_routes_intact);
             let faults = [
@@ -113,6 +120,10 @@ impl AgentReports {
                 (HostFault::NoIpv6, lacks(heartbeat.lacks_ipv6)),
                 (HostFault::Stalls, Some(heartbeat.is_stalling)),
                 (HostFault::Copied, report.processes.are_copies(now)),
+                (
+                    HostFault::Clock,
+                    offset.map(|seconds| !clocks_agree(seconds)),
+                ),
             ];
             let known = faults
                 .into_iter()
@@ -187,6 +198,15 @@ impl AgentReports {
         reports
             .iter()
             .map(|(agent, report)| (agent.clone(), report.settings.host_faults.clone()))
+            .collect()
+    }
+
+    /// Returns how many seconds each agent's clock is ahead of the coordinator's.
+    pub(super) fn clock_offsets(&self) -> BTreeMap<String, i64> {
+        let reports = self.0.lock();
+        reports
+            .iter()
+            .filter_map(|(agent, report)| Some((agent.clone(), report.clock_offset_seconds?)))
             .collect()
     }
 

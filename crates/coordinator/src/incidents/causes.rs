@@ -49,6 +49,15 @@ impl Incidents {
         ) {
             return detail().await?.local_finding();
         }
+        if let Some(VerdictCause::Reason(Reason::TlsCertExpired | Reason::TlsCertNotYetValid)) =
+            reason
+        {
+            let failing = transition.evidence.failing.iter();
+            return self
+                .sources
+                .fleet
+                .clock_disagreement(failing.map(|entry| entry.agent.as_str()));
+        }
         let mut abstaining = transition.evidence.abstaining.iter();
         if transition.verdict != Verdict::Unknown || !abstaining.any(|it| it.why == "agent_fault") {
             return None;

@@ -85,6 +85,7 @@ impl Unwatched {
                     has_lost_route: row.summary.signals.has_lost_route,
                     is_loopback: row.monitor.url.parse().is_ok_and(|url| is_loopback(&url)),
                     was_never_allowed: row.summary.signals.was_never_allowed,
+                    was_never_supported: row.summary.signals.was_never_supported,
                 });
             }
         }

@@ -101,6 +101,18 @@ impl Delivery<'_> {
         }
     }
 
+    fn apply_excuses(&self, record: &mut v1::Record) {
+        let started_at =
+            |boot_id: &str, at_us| dispatch::context(self, 0, boot_id, at_us).started_at;
+        let has_agreeing_agent = || {
+            self.session.is_some_and(|(fleet, _)| {
+                fleet.confirms_own_clock(&self.identity.agent, self.received)
+            })
+        };
+        excuses::judge_clock(record, started_at, has_agreeing_agent);
+        excuses::judge(record, || self.has_copies());
+    }
+
     fn has_copies(&self) -> bool {
         let agent = &self.identity.agent;
         self.session
@@ -250,7 +262,7 @@ impl Ledger {
         let mut decided = SmallVec::<(u64, bool), 16>::new();
         let numbered = (span.first..).zip(&mut slice.records);
         for (seq, record) in numbered.filter(|(seq, _)| delta.is_new(*seq)) {
-            excuses::judge(record, || delivery.has_copies());
+            delivery.apply_excuses(record);
             quotes::screen_record(states, record);
             let is_admitted = state.decision(seq, record).unwrap_or_else(|| {
                 let is_admitted = admission.admits(agent, epoch, lane, record, now);

@@ -6,7 +6,7 @@
 use model::{Failure, Outcome, Reason};
 use rpc::internal::{convert, v1};
 use verdict::Ms;
-use verdict::internal::{Canaries, Durations, Excuse, HostFacts, PreviousRoute};
+use verdict::internal::{Canaries, ClockFacts, Durations, Excuse, HostFacts, PreviousRoute};
 
 const INCONCLUSIVE: Outcome = Outcome::Inconclusive {
     reason: Reason::ProberInternal,
@@ -47,9 +47,37 @@ pub(crate) fn host_facts(record: &v1::ProbeOutcome, began: Ms) -> HostFacts {
         canary_lookup: host.canary_lookup_us.map(|us| us / 1000),
         unsent: (host.local_failure != 0).then_some(previous_route),
         is_unproven_copy: host.has_copies && !host.has_reached_since_start,
+        has_wrong_clock: host.has_wrong_clock,
         canaries,
         ..basic
     }
+}
+
+/// Records whether the agent's clock explains a rejected certificate. Call this before [`judge`].
+///
+/// `started_at` converts a probe's `started_at_us` to the coordinator's time. `has_agreeing_agent`
+/// returns [`ClockFacts::has_agreeing_agent`].
+pub(crate) fn judge_clock(
+    record: &mut v1::Record,
+    started_at: impl FnOnce(&str, u64) -> jiff::Timestamp,
+    has_agreeing_agent: impl FnOnce() -> bool,
+) {
+    let Some(v1::record::Kind::Outcome(probe)) = &mut record.kind else {
+        return;
+    };
+    let Some(host) = &mut probe.host else {
+        return;
+    };
+
+    host.has_wrong_clock = host.certificate_dates.is_some_and(|dates| {
+        let facts = ClockFacts {
+            validity: dates.not_before..=dates.not_after,
+            coordinator_time: started_at(&record.other_boot_id, probe.started_at_us).as_second(),
+            server_time: dates.server_time,
+            has_agreeing_agent: has_agreeing_agent(),
+        };
+        facts.blame_agent()
+    });
 }
 
 /// Makes a failure inconclusive if it has an excuse, and restores one that has none. `has_copies`
@@ -109,6 +137,7 @@ const fn describe(excuse: Excuse) -> &'static str {
         Excuse::Lag | Excuse::Stall => "the agent's host stalled",
         Excuse::SlowResolver => "the agent's resolver is slow for its canaries too",
         Excuse::NoRoute | Excuse::LostRoute => "the agent's host has no route to the server",
+        Excuse::Clock => "the agent's clock is wrong, so it rejects a valid certificate",
         Excuse::Copy => "a copy of the agent has never reached the server",
     }
 }

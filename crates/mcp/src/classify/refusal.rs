@@ -146,11 +146,17 @@ fn missing_capability(data: &Value) -> Fault {
     if required["elicitation"].get("url").is_some() {
         return consent(&Value::Null);
     }
+    let names = Vec::from_iter(required.as_object().into_iter().flat_map(|it| it.keys()));
+    let reason = if names == ["elicitation"] {
+        Reason::McpInputRequired
+    } else {
+        Reason::McpCapabilityRequired
+    };
     let detail = format!(
-        "the tool requires client capabilities that the probe did not declare: {}",
+        "it requires {}",
         model::text::line(&required.to_string(), 100)
     );
-    Fault::new(Reason::Forbidden, CheckId::CallIsError, detail)
+    Fault::new(reason, CheckId::CallIsError, detail)
 }
 
 /// Returns the delay in seconds that an error's `data` requests.

@@ -36,6 +36,7 @@ impl Reader {
         if let Some(encoding) = &mut self.encoding {
             let left = limit.saturating_sub(self.received);
             match encoding.feed(chunk, left, &mut plain) {
+                Err(_) if self.is_call_oversized(plain.len()) => {}
                 Err(fault) if needs_body => return Err(self.unless_long_list(fault, &plain)),
                 // Discard a corrupt body, but keep the start of one that is only too long.
                 Err(_) if plain.len() <= left => {

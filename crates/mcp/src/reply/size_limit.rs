@@ -14,21 +14,35 @@ const SAMPLE: usize = 1000;
 
 /// The limit that a response exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SizeLimit {
+pub(crate) enum SizeLimit {
     Bytes,
     Events,
     /// The number of JSON values (see [`model::json::BUDGET`]).
     Values,
+    /// The bytes of a tool's result that has ended.
+    Result,
+    /// The bytes of a tool's result that has not ended.
+    Endless,
 }
 
 impl SizeLimit {
     /// Too many bytes or events count as a failure of the server. Too many JSON values make the
-    /// probe inconclusive, because a legitimate list can exceed that limit.
-    pub(super) fn fault(self) -> Fault {
+    /// probe inconclusive, because a legitimate list can exceed that limit. So can a tool's result
+    /// exceed the limit on bytes.
+    pub(crate) fn fault(self) -> Fault {
         let (reason, detail) = match self {
             Self::Bytes => {
                 let max_mib = MAX_BODY_BYTES >> 20;
                 let detail = format!("the response is larger than {max_mib} MiB");
+                (Reason::HttpBodyTooLarge, detail)
+            }
+            Self::Result => {
+                let detail = format!("the result is larger than {} MiB", MAX_BODY_BYTES >> 20);
+                (Reason::BudgetExceeded, detail)
+            }
+            Self::Endless => {
+                let max_mib = MAX_BODY_BYTES >> 20;
+                let detail = format!("the response is larger than {max_mib} MiB, and does not end");
                 (Reason::HttpBodyTooLarge, detail)
             }
             Self::Events => {

@@ -46,6 +46,8 @@ pub(crate) struct Tools {
 pub(crate) struct Definition {
     /// The arguments to mirror into headers, or the reason that clients must ignore the tool.
     pub(crate) mirror: Result<HeaderMirror, String>,
+    /// Whether the tool can only be called as a task (2025-11-25 basic/utilities/tasks).
+    pub(crate) requires_task: bool,
     pub(crate) output_schema: Option<JsonText>,
 }
 
@@ -205,14 +207,9 @@ impl Tools {
             self.wanted.insert(name.to_owned());
         }
         if self.wanted.contains(name) {
-            if era == Era::Legacy && requires_task(tool) {
-                let shown = model::text::line(name, 64);
-                let cause = format!("tool {shown} can only be called as a task");
-                let (id, step) = (CheckId::CallTask, Step::ToolsList);
-                findings.break_clients(&[Client::TypeScript], id, step, cause);
-            }
             let definition = Definition {
                 mirror,
+                requires_task: era == Era::Legacy && requires_task(tool),
                 output_schema: tool
                     .get("outputSchema")
                     .filter(|schema| !schema.is_null())

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use model::internal::capture;
-use model::{CheckId, Step, flow};
+use model::internal::{capture, has_assertion};
+use model::{CheckId, Severity, Step, flow};
 use serde_json::Value;
 
 use super::Sequence;
@@ -77,6 +77,18 @@ impl Sequence {
             }
         }
         missing
+    }
+
+    /// Moves past the current call, which gave no result to check or to capture from.
+    pub(super) fn abandon_call(&mut self) {
+        if let Some(call) = self.plan.calls.get(self.next_call) {
+            self.skips.uncaptured.extend(call.capture.keys().cloned());
+            self.skips.lacks_guard |= has_assertion(&call.expect)
+                && self.plan.severity(CheckId::CallExpected) == Severity::Fail;
+            self.findings.unchecked_tools.insert(call.name.clone());
+        }
+        self.input_rounds = 0;
+        self.advance_call();
     }
 
     /// Moves to the next call that is not skipped.

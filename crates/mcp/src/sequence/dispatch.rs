@@ -97,6 +97,9 @@ impl Sequence {
                 .violate(CheckId::SseNoServerRequest, running.step, detail);
             return;
         }
+        self.refused_request = self
+            .refused_request
+            .or(super::call_limits::of_request(method));
         self.server_requests += 1;
         if self.server_requests <= MAX_SERVER_REQUESTS {
             self.send_beside(self.protocol.response_to(id, method));

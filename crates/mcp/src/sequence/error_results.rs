@@ -77,6 +77,15 @@ impl Sequence {
             return Ok(());
         };
 
+        let fault = || {
+            let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
+            Fault::new(Reason::ToolError, CheckId::CallIsError, detail)
+        };
+        // Such a call was not completed, which is no regression of the tool.
+        if super::call_limits::named_in(&fault().detail).is_some() {
+            return Err(fault());
+        }
+
         if self.error_rule != ErrorRule::Always {
             let assertions = &self.plan.calls[position].expect.assertions;
             // An assertion that fails the probe describes the problem itself.
@@ -91,8 +100,7 @@ impl Sequence {
             return Ok(());
         }
 
-        let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
-        Err(Fault::new(Reason::ToolError, CheckId::CallIsError, detail))
+        Err(fault())
     }
 }
 

@@ -40,6 +40,9 @@ impl Sequence {
                 return self.handle_subscribe_failure(&fault, now);
             }
         }
+        if step == Step::ToolsCall && self.tolerate_call_limit(&fault, now) {
+            return;
+        }
         // The pages of a long list can add up to the probe's read limit.
         let fault = if step == Step::ToolsList {
             fault.unless_long_list(self.tools.names.len(), self.tools.count)

@@ -73,7 +73,10 @@ impl Sequence {
     pub(super) fn start(&mut self, step: Step, now: Instant) {
         if let Some(stream) = self.stream.as_mut() {
             stream.reader.reset_counts();
+            stream.reader.set_awaits_call(step == Step::ToolsCall);
         }
+        self.refused_request = None;
+        self.protocol.declares_elicitation = super::input::has_answers(&self.plan);
         self.list_changes.is_announced &= step != Step::ToolsList;
         let deadline = self.step_deadline(step, now);
         let call = self.plan.calls.get(self.next_call);
@@ -331,6 +334,7 @@ impl Sequence {
             self.findings.retry_after = retry_after;
         }
         self.findings.quota.record(head, wall);
+        self.findings.record_date(head, now);
         self.record_session(head);
         self.store_cookies(head);
         self.check_buffering_header(head);

@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use model::internal::CallLimit;
 use model::report::StepReport;
 use model::{CheckId, Failure, Phase, Reason, Step};
 use serde_json::{Map, Value};
@@ -11,7 +12,39 @@ use super::Sequence;
 use super::requests::ExtraParams;
 use crate::classify::refusal;
 use crate::limits::MAX_INPUT_ROUNDS;
+use crate::plan::Plan;
 use crate::reply::Fault;
+
+/// The longest example of a form's content. A longer one would not fit in a finding.
+const MAX_EXAMPLE_BYTES: usize = 56;
+
+/// Returns whether the plan answers any request for input, and so declares elicitation.
+pub(super) fn has_answers(plan: &Plan) -> bool {
+    plan.calls.iter().any(|call| !call.answers.is_empty())
+}
+
+/// Returns an answer that accepts a form (client/elicitation, "Requested Schema").
+fn example_answer(schema: &Value) -> String {
+    let example = |field: &Value| {
+        let stated = ["/default", "/enum/0", "/oneOf/0/const", "/minimum"];
+        let stated = stated.into_iter().find_map(|path| field.pointer(path));
+        match (field["type"].as_str(), stated) {
+            (Some("boolean"), _) => Value::Bool(true),
+            (_, Some(value)) => value.clone(),
+            (Some("number" | "integer"), None) => Value::from(1),
+            (Some("array"), None) => Value::Array(Vec::new()),
+            (_, None) => Value::from("TEXT"),
+        }
+    };
+    let fields = schema["properties"].as_object().into_iter().flatten();
+    let content = Map::from_iter(fields.map(|(name, field)| (name.clone(), example(field))));
+    let mut content = Value::Object(content).to_string();
+    // An apostrophe would end the quotes of the suggested option.
+    if content.len() > MAX_EXAMPLE_BYTES || content.contains('\'') {
+        content = "FORM_VALUES".to_owned();
+    }
+    format!(r#"{{"action":"accept","content":{content}}}"#)
+}
 
 impl Sequence {
     /// Retries the current call with a new id and the configured answers to its input requests.
@@ -27,8 +60,13 @@ impl Sequence {
         }
         if self.input_rounds > MAX_INPUT_ROUNDS {
             let detail = format!("the tool requested input more than {MAX_INPUT_ROUNDS} times");
-            let check = CheckId::CallIsError;
-            return self.fail(Fault::new(Reason::McpInputRequired, check, detail), now);
+            // A server that only defers the call has asked for nothing that a user could give.
+            let reason = if input_requests.is_empty() {
+                Reason::ToolError
+            } else {
+                Reason::McpInputRequired
+            };
+            return self.fail(Fault::new(reason, CheckId::CallIsError, detail), now);
         }
         let mut answers = Map::new();
         for (key, input_request) in input_requests {
@@ -44,17 +82,32 @@ impl Sequence {
             self.findings.demand(is_declared, id, step, detail);
             let call = self.plan.calls.get(self.next_call);
             let Some(answer) = call.and_then(|call| call.answers.get(key)) else {
-                let key = model::text::line(key, 60);
-                let detail = format!(
-                    "the tool requested input `{key}` ({shown}), but no answer is configured for it"
-                );
-                let fault = Fault::new(Reason::McpInputRequired, CheckId::CallIsError, detail);
-                return self.fail(fault, now);
+                return self.leave_unanswered(input_requests, key, now);
             };
             answers.insert(key.clone(), answer.clone());
         }
         self.release(now);
         self.send_follow_up(ExtraParams::Input { answers, state });
+    }
+
+    /// Ends the current call, because the monitor has no answer to the request with this `key`.
+    fn leave_unanswered(&mut self, input_requests: &Map<String, Value>, key: &str, now: Instant) {
+        let request = &input_requests[key];
+        let (limit, fix) = if request["method"] == "elicitation/create" {
+            let answer = example_answer(&request["params"]["requestedSchema"]);
+            let key = model::text::line(key, 40).replace('\'', "?");
+            (
+                CallLimit::Input,
+                format!("call another tool, or add --answer '{key}={answer}'"),
+            )
+        } else {
+            let method = model::text::line(request["method"].as_str().unwrap_or_default(), 60);
+            (
+                CallLimit::Extension,
+                format!("{} ({method})", CallLimit::Extension.fix()),
+            )
+        };
+        self.leave_call_unchecked(limit, &fix, now);
     }
 
     /// Returns the URL that the tool asks the user to visit (client/elicitation, "URL Mode"). A

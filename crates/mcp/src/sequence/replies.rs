@@ -167,6 +167,7 @@ impl Sequence {
                         state,
                     }),
                     CallOutcome::Done => {
+                        self.check_task_support();
                         self.check_call_result(result)?;
                         self.advance_call();
                         self.input_rounds = 0;

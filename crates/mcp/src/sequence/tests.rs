@@ -6,6 +6,7 @@ use http::{HeaderMap, HeaderName, Method, StatusCode};
 use model::{Client, Era, EraPolicy, Revision, Severity, TargetUrl, Transport};
 use serde_json::json;
 
+mod call_limits;
 mod cleanup;
 mod clients;
 mod cookies;

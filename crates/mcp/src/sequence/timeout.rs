@@ -6,7 +6,7 @@ use model::{Reason, Step};
 
 use super::listener::ListenerRole;
 use super::{Sequence, outcome};
-use crate::reply::Fault;
+use crate::reply::{Fault, SizeLimit};
 
 impl Sequence {
     /// Handles the expiry of the deadline returned by [`Self::poll_timeout`].
@@ -45,6 +45,9 @@ impl Sequence {
         let awaits_event = self.stream.is_some() || running.listener == ListenerRole::Delivering;
         let reason = running.timeout_reason(awaits_event, self.plan.is_proxied);
         let stream = self.stream.as_ref().map(|stream| &stream.reader);
+        if stream.unwrap_or(&running.reader).is_discarding() {
+            return Some(SizeLimit::Endless.fault());
+        }
         let hint = stream.unwrap_or(&running.reader).stall_hint();
         let hint = hint.filter(|_| reason == Reason::McpSseStalled);
         let hint = hint.unwrap_or_default();

@@ -68,6 +68,7 @@ impl<'a> Problem<'a> {
                     | Cause::Addresses
                     | Cause::MixedRollout
                     | Cause::Harm(_)
+                    | Cause::CallLimit(_)
                     | Cause::AgentsBlocked
                     | Cause::RenewalLimited
                     | Cause::LoginEnded

@@ -1,14 +1,15 @@
 //! What a probe measures beside its report.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dial::internal::AddressLog;
 use mcp::internal::{
-    JudgedCalls, QuotaLog, judged_calls, read_lists, stated_quota, unchecked_tools,
-    undecided_check, untimed,
+    JudgedCalls, QuotaLog, call_limit, judged_calls, read_lists, server_date, stated_quota,
+    unchecked_tools, undecided_check, untimed,
 };
 use mcp::{Findings, Plan};
-use model::{Outcome, Report};
+use model::internal::CallLimit;
+use model::{Failure, Outcome, Phase, Report, Step};
 
 use crate::browser::BrowserSupport;
 use crate::client_check::ClientSupport;
@@ -47,6 +48,10 @@ pub struct Readings {
     pub login: Option<WatchedLogin>,
     /// The tools whose results a limit of the prober kept from being checked.
     pub unchecked_tools: Vec<String>,
+    /// What a tool needs that the probe cannot do.
+    pub call_limit: Option<CallLimit>,
+    /// The server's latest `Date` header as the time since the Unix epoch, and when it arrived.
+    pub server_date: Option<(Duration, Instant)>,
     /// Describes a limit of the prober that stopped a check which could have failed the probe.
     pub undecided_check: Option<String>,
     /// Where the redirect that failed the probe leads, without the query's values and without secrets.
@@ -62,19 +67,31 @@ impl Readings {
             read_lists: read_lists(findings),
             judged_calls: judged_calls(findings),
             unchecked_tools: unchecked_tools(findings),
+            call_limit: call_limit(findings),
+            server_date: server_date(findings),
             undecided_check: undecided_check(findings, plan),
             ..Self::default()
         }
     }
 
-    /// Makes a success inconclusive if a check that could have failed it was not made.
+    /// Makes a success inconclusive if a check that could have failed it was not made. A call that could
+    /// not be completed ends the probe with the reason of its limit.
     ///
     /// A single probe must not pass on less than it was asked to check. A monitor's probes stay degraded,
     /// because they still show that the server responds.
     pub fn require_checks(&self, report: &mut Report) {
-        if let Some(detail) = &self.undecided_check
-            && report.outcome.reason().is_none()
-        {
+        if report.outcome.reason().is_some() {
+            return;
+        }
+
+        if let Some(limit) = self.call_limit {
+            report.outcome = Outcome::of_failure(Failure {
+                step: Step::ToolsCall,
+                phase: Phase::Receive,
+                reason: limit.reason(),
+            });
+            report.summary = crate::summary::summary(report);
+        } else if let Some(detail) = &self.undecided_check {
             let reason = model::Reason::BudgetExceeded;
             report.outcome = Outcome::Inconclusive { reason };
             report.summary = format!("inconclusive: {reason}: {detail}");

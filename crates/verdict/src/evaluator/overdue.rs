@@ -60,3 +60,9 @@ pub fn has_lost_route(evaluator: &Evaluator) -> bool {
 pub fn was_never_allowed(evaluator: &Evaluator) -> bool {
     evaluator.memory.block.was_never_allowed()
 }
+
+/// Returns whether a limit of the probe, such as TLS renegotiation, has kept the monitor from ever working.
+#[must_use]
+pub const fn was_never_supported(evaluator: &Evaluator) -> bool {
+    evaluator.memory.block.was_never_supported()
+}

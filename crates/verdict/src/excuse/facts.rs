@@ -17,6 +17,8 @@ pub struct HostFacts {
     pub unsent: Option<PreviousRoute>,
     /// Whether several processes use the agent's identity, and this one has never reached the server.
     pub is_unproven_copy: bool,
+    /// The result of [`ClockFacts::blame_agent`](super::ClockFacts::blame_agent).
+    pub has_wrong_clock: bool,
     /// The latest self-test before the end of the probe.
     pub canaries: Canaries,
 }

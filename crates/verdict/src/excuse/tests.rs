@@ -11,6 +11,7 @@ const TIMED: HostFacts = HostFacts {
     canary_lookup: None,
     unsent: None,
     is_unproven_copy: false,
+    has_wrong_clock: false,
     canaries: Canaries::Absent,
 };
 const CUT_OFF: Examination = Examination {
@@ -53,6 +54,18 @@ fn no_fault_excuses_a_response_over_tls() {
         assert_eq!(CUT_OFF.excuse(reason, &everything), None, "{reason}");
         assert_eq!(lag.excuse(reason, &everything), None, "{reason}");
     }
+}
+
+#[test]
+fn a_wrong_clock_excuses_only_the_dates_of_a_certificate() {
+    let host = HostFacts {
+        has_wrong_clock: true,
+        ..TIMED
+    };
+    let excused = Reason::ALL
+        .iter()
+        .filter(|reason| Excuse::of_probe(**reason, &host).is_some());
+    assert!(excused.eq(&[Reason::TlsCertExpired, Reason::TlsCertNotYetValid]));
 }
 
 #[test]

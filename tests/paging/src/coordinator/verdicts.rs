@@ -294,6 +294,7 @@ impl Verdicts {
             has_lost_route: has_lost_route(evaluator),
             is_loopback: false,
             was_never_allowed: false,
+            was_never_supported: verdict::internal::was_never_supported(evaluator),
         })
     }
 

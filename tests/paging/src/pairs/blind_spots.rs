@@ -62,6 +62,15 @@ fn looks_alike(pair: &Pair) -> bool {
         || pair.has(&[Trouble::PreviousRelease]) && is_unsent
 }
 
+/// Returns whether the agents' clocks end their probes at a valid certificate, before any fault shows.
+fn is_stopped_by_clock(pair: &Pair) -> bool {
+    let needs_no_valid_certificate = matches!(
+        pair.fault,
+        Some(Fault::Refused | Fault::PlainUnavailable | Fault::Broken(_))
+    );
+    pair.has(&[Trouble::WrongClock]) && !needs_no_valid_certificate
+}
+
 fn is_inside_cut_off_site(pair: &Pair) -> bool {
     pair.has(&[Trouble::Inside]) && pair.fault == Some(Fault::Broken(Breakage::SiteCutOff))
 }
@@ -77,6 +86,21 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         covers: |pair| pair.is_total() && (pair.has(DISABLING) || is_inside_cut_off_site(pair)),
     },
     BlindSpot {
+        situation: "Every agent's clock is outside the dates of the server's valid certificate.",
+        reason: "No probe gets past the TLS handshake.",
+        told: Told::Page(7),
+        covers: |pair| pair.is_total() && is_stopped_by_clock(pair),
+    },
+    BlindSpot {
+        situation: "The same, and the server fails before or at its certificate.",
+        reason: "The agents see the outage, but not the recovery.",
+        told: Told::OpenPage,
+        covers: |pair| {
+            let is_unreachable = matches!(pair.fault, Some(Fault::Refused | Fault::Broken(_)));
+            pair.is_total() && pair.has(&[Trouble::WrongClock]) && is_unreachable
+        },
+    },
+    BlindSpot {
         situation: "Every agent has lost its route to the server's address.",
         reason: "A dead container and a lost VPN look the same.",
         told: Told::Page(2),
@@ -84,7 +108,7 @@ const BLIND_SPOTS: &[BlindSpot] = &[
     },
     BlindSpot {
         situation: "The server fails in DNS, TCP or TLS, times out, or sends an error over plain HTTP, and no agent reaches its canaries. Agents up to 0.8.0 also excuse a lost IPv4 address and `EPERM`.",
-        reason: "The agents' network, clock or overload, or a captive portal, can cause the same error.",
+        reason: "The agents' network or overload, or a captive portal, can cause the same error.",
         told: Told::Page(7),
         covers: |pair| pair.is_total() && looks_alike(pair),
     },
@@ -93,7 +117,8 @@ const BLIND_SPOTS: &[BlindSpot] = &[
         reason: "A large fleet waits for its quorum, because the last agent may share the fault.",
         told: Told::LatePage(6),
         covers: |pair| {
-            let is_unable = pair.has(DISABLING) || pair.has(&[Trouble::LostVpn]);
+            let is_unable =
+                pair.has(DISABLING) || pair.has(&[Trouble::LostVpn]) || is_stopped_by_clock(pair);
             (pair.affected, pair.agents) == (3, 4)
                 && (is_unable || looks_alike(pair) || is_inside_cut_off_site(pair))
         },

@@ -73,6 +73,7 @@ const fn for_host_fault(fault: HostFault) -> &'static [Trouble] {
         HostFault::NoIpv6 => &[Trouble::DualStack],
         HostFault::Stalls => &[Trouble::Swapping],
         HostFault::Copied => &[Trouble::Copied],
+        HostFault::Clock => &[Trouble::WrongClock],
     }
 }
 
@@ -87,6 +88,7 @@ const fn for_warning(warning: Warning) -> &'static [Trouble] {
         Warning::Route => &[Trouble::LostVpn],
         Warning::Stalls => &[Trouble::Swapping],
         Warning::Identity => &[Trouble::Copied],
+        Warning::Clock => &[Trouble::WrongClock],
     }
 }
 
@@ -99,6 +101,7 @@ const fn for_excuse(excuse: Excuse) -> &'static [Trouble] {
         Excuse::NoRoute => &[Trouble::NeverHadIpv4, Trouble::LostIpv4],
         Excuse::LostRoute => &[Trouble::LostVpn],
         Excuse::Copy => &[Trouble::Copied],
+        Excuse::Clock => &[Trouble::WrongClock],
     }
 }
 

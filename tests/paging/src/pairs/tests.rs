@@ -60,6 +60,12 @@ fn a_sample_with_every_fault_and_distraction_holds() {
     check(sample);
 }
 
+#[test]
+fn a_wrong_clock_hides_no_outage() {
+    let has_clock = |pair: &Pair| pair.has(&[Trouble::WrongClock]) && pair.agents <= 2;
+    check(Pair::all().into_iter().filter(has_clock));
+}
+
 fn check_fleet(agents: usize) -> BTreeSet<usize> {
     check(Pair::all().into_iter().filter(|pair| pair.agents == agents))
 }

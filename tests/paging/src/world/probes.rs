@@ -209,8 +209,10 @@ impl World {
         // The histories have no trouble, and must keep their random numbers.
         let roll = host.trouble.map_or(0, |_| self.rng.u8(..100));
         let circumstance = host.disturb(seen, server.breakage, roll);
+        let has_wrong_clock = server.has_tls && host.misread_certificate(seen);
         let is_connected = self.truth.agents[agent] == Link::Connected;
         let mut facts = host.report(seen, circumstance, is_connected);
+        facts.has_wrong_clock = has_wrong_clock;
         facts.is_over_tls &= server.has_tls;
         facts
     }

@@ -83,6 +83,7 @@ impl Core {
         };
         let mut facts = lost.remove_from(&mut done.report, &done.item.spec.template.plan);
         self.add_route_facts(done, &mut facts);
+        facts.certificate_dates = self.rejected_dates(done);
 
         if let Some((began, canaries)) = self.health.self_test.last_counted() {
             let ended = done.started + Duration::from_micros(facts.measured_us);
@@ -94,6 +95,21 @@ impl Core {
             done.report.outcome.reason().is_none() && !done.calls.have_erred(&done.readings);
         let is_ordinary = is_success && self.stream.is_open() && !facts.has_failed_self_test;
         (!is_ordinary).then_some(facts)
+    }
+
+    /// Returns the dates of a certificate that this host's clock may have made it reject. Also remembers
+    /// the server's time for later probes.
+    fn rejected_dates(&mut self, done: &FinishedProbe) -> Option<v1::CertificateDates> {
+        let (monitor, clocks) = (&done.item.monitor, &mut self.memory.server_clocks);
+        if let Some(date) = done.readings.server_date
+            && self.schedule.items.contains(monitor)
+        {
+            clocks.handle_date(monitor, date);
+        }
+
+        let tls = done.report.connection.as_ref()?.tls.as_ref()?;
+        let own_time = telemetry::clock::wall().as_second();
+        clocks.rejected_dates(monitor, tls, own_time, done.started)
     }
 
     /// Also remembers the routes for later probes and for the heartbeat.

@@ -185,6 +185,7 @@ fn no_agent(findings: &mut Findings, _: i64, _: u64) {
         has_lost_route: false,
         is_loopback: false,
         was_never_allowed: false,
+        was_never_supported: false,
     });
 }
 

@@ -59,7 +59,7 @@ pub(super) fn dispatch_record(
     }
 }
 
-fn context<'a>(
+pub(super) fn context<'a>(
     delivery: &Delivery<'a>,
     seq: u64,
     other_boot_id: &str,

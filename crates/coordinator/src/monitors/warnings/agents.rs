@@ -234,6 +234,7 @@ impl Watcher {
                 "give the host IPv6, or check whether the server has lost its A record",
             ),
             (HostFault::Stalls, STALLS),
+            (HostFault::Clock, "correct the host's clock, and enable NTP"),
         ];
         let fixes = fixes
             .into_iter()

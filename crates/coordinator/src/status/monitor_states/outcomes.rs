@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use model::Outcome;
 use model::internal::response;
 use rpc::internal::convert::{self, ConvertError};
-use rpc::internal::{NOT_CHECKED, is_browser_challenge, states_quota, v1};
+use rpc::internal::{NOT_CHECKED, call_limit_of, is_browser_challenge, states_quota, v1};
 use verdict::internal::{
     ProbeResult, StatedQuota, Timing, handle_result, has_era_fault, tool_with_wrong_results,
 };
@@ -322,6 +322,7 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         confirms: (!record.confirmation_id.is_empty()).then_some(record.confirmed_calls),
         retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
         is_browser_challenge: is_browser_challenge(record),
+        call_limit: call_limit_of(record),
         ..Seen::default()
     }
 }

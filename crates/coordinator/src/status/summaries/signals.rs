@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use verdict::internal::{
     has_lost_route, is_recovering, may_have_relapsed, overdue_evidence, unserved_since,
-    was_never_allowed,
+    was_never_allowed, was_never_supported,
 };
 use verdict::{Evaluator, Ms};
 
@@ -29,6 +29,9 @@ pub(crate) struct Signals {
     /// See [`verdict::internal::was_never_allowed`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) was_never_allowed: bool,
+    /// See [`verdict::internal::was_never_supported`]. Replicas up to release 0.10.0 do not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) was_never_supported: bool,
 }
 
 impl Signals {
@@ -39,6 +42,7 @@ impl Signals {
         may_have_relapsed: false,
         is_recovering: false,
         was_never_allowed: false,
+        was_never_supported: false,
     };
 
     pub(crate) fn of(evaluator: &Evaluator) -> Self {
@@ -49,6 +53,7 @@ impl Signals {
             may_have_relapsed: may_have_relapsed(evaluator),
             is_recovering: is_recovering(evaluator),
             was_never_allowed: was_never_allowed(evaluator),
+            was_never_supported: was_never_supported(evaluator),
         }
     }
 }

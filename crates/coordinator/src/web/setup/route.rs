@@ -282,8 +282,7 @@ pub(super) async fn delete(Extension(visit): Extension<Visit>, Path(name): Path<
         Fields::default(),
         stored["generation"].as_u64().unwrap_or_default(),
     );
-    form.content.intro =
-        "The other routes still apply. Without any, every channel receives incidents, and only critical ones trigger PagerDuty.";
+    form.content.intro = "The other routes still apply. Without any, every channel receives incidents, and only critical ones trigger PagerDuty.";
     form.content.buttons = vec![("delete", "Delete")];
     let mut after = Arc::unwrap_or_clone(visit.state().resources.snapshot());
     after.routes.remove(&name);

@@ -45,12 +45,11 @@ fn answers_input_requests_from_the_plan() {
 }
 
 #[test]
-fn input_request_without_configured_answer_fails() {
+fn input_request_without_configured_answer_leaves_the_call_unchecked() {
     let run = run(call_plan(), eliciting_server);
-    assert_eq!(run.failure(), (Step::ToolsCall, Reason::McpInputRequired));
+    let detail = run.assert_degraded(CheckId::CallExpected, &[]);
     assert!(run.violated().contains(&"call.input_required"));
-    let detail = run.findings.steps.last().unwrap().detail.as_deref();
-    assert!(detail.unwrap().contains("`confirm`"), "{detail:?}");
+    assert!(detail.contains("--answer 'confirm="), "{detail}");
 }
 
 #[test]
@@ -63,7 +62,7 @@ fn state_only_input_request_is_retried_up_to_the_limit() {
         _ => modern(request),
     };
     let run = run(call_plan(), ask);
-    assert_eq!(run.failure(), (Step::ToolsCall, Reason::McpInputRequired));
+    assert_eq!(run.failure(), (Step::ToolsCall, Reason::ToolError));
     // The first call plus `MAX_INPUT_ROUNDS` retries.
     assert_eq!(
         run.sent()

@@ -32,6 +32,12 @@ const fn is_unnoticed(check: CheckId) -> bool {
     )
 }
 
+/// Returns whether the checks of a probe with an incomplete call show no other problem for users.
+fn is_only_limited(checks: &[CheckId]) -> bool {
+    let is_harmless = |check: &CheckId| *check == CheckId::CallExpected || is_unnoticed(*check);
+    checks.iter().all(is_harmless) && Harm::shown_by(checks).is_none()
+}
+
 /// Returns whether a probe has failed a check that users notice.
 #[must_use]
 pub fn fails_noticed_check(outcome: &Outcome) -> bool {
@@ -64,6 +70,12 @@ pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
         }
         Outcome::Degraded { checks } if checks[..] == [CheckId::NetCertExpiry] => {
             return success(Checks::Certificate);
+        }
+        Outcome::Degraded { checks }
+            if let Some(limit) = seen.call_limit
+                && is_only_limited(checks) =>
+        {
+            return success(Checks::Limited(limit));
         }
         Outcome::Degraded { checks } => {
             let is_unnoticed = !fails_noticed_check(&seen.outcome);

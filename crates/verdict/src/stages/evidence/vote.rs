@@ -5,6 +5,7 @@
 
 use std::num::NonZeroU32;
 
+use model::internal::CallLimit;
 use model::{Reason, Step};
 
 use super::FAILURE_MEMORY;
@@ -43,6 +44,8 @@ pub(crate) enum Checks {
     Contract,
     /// The only failed check is that a certificate expires soon.
     Certificate,
+    /// The probe could not complete a call, and users notice no failed check.
+    Limited(CallLimit),
     /// Only checks that users do not notice have failed.
     Unnoticed(Option<Harm>),
     Failed(Option<Harm>),
@@ -58,6 +61,14 @@ impl Observation {
     pub(crate) const fn harm(self) -> Option<Harm> {
         if let Self::Ok(Checks::Unnoticed(harm) | Checks::Failed(harm)) = self {
             harm
+        } else {
+            None
+        }
+    }
+
+    pub(crate) const fn call_limit(self) -> Option<CallLimit> {
+        if let Self::Ok(Checks::Limited(limit)) = self {
+            Some(limit)
         } else {
             None
         }

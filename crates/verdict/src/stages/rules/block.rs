@@ -50,6 +50,8 @@ pub(crate) struct TotalBlock {
     doubt: u8,
     /// Whether any agent has ever been allowed to connect.
     was_allowed: bool,
+    /// Whether a limit of the probe itself has ended a probe.
+    has_met_limit: bool,
 }
 
 impl TotalBlock {
@@ -97,6 +99,11 @@ impl TotalBlock {
                 .is_some_and(|run| run.rule == RuleId::BlockedAddress)
     }
 
+    /// Returns whether a limit of the probe has ended probes, and none has ever given evidence.
+    pub(crate) const fn was_never_supported(&self) -> bool {
+        !self.was_allowed && self.has_met_limit
+    }
+
     /// Returns whether the block may be stopping every client.
     pub(crate) fn is_suspected(&self) -> bool {
         self.rule().is_some() || self.run.is_some() && self.doubt == 0
@@ -104,6 +111,10 @@ impl TotalBlock {
 
     /// Records a result, which continues the run, starts another or ends it.
     pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, status: u16) {
+        self.has_met_limit |= matches!(
+            seen.outcome.reason(),
+            Some(Reason::TlsUnsupported | Reason::BudgetExceeded)
+        );
         if self.shows_nothing(view, index, seen) {
             return;
         }

@@ -1,5 +1,6 @@
 //! Rules `Degraded` and `Unnoticed`: the target works, but not as it should.
 
+use model::internal::CallLimit;
 use model::verdict::Verdict;
 
 use super::{Memory, Proposal};
@@ -52,6 +53,15 @@ pub(super) fn unnoticed_checks(view: &View, tally: &Tally, _: &Memory) -> Option
         && !is_widespread(view, tally, tally.protocol().degraded.without(certificate))
     {
         proposal.scope = Some(Scope::parse(CERTIFICATE_SCOPE));
+    }
+
+    let limit_of = |index| view.ballots.protocol_vote(index).observation.call_limit();
+    let is_shared = |limit: &&CallLimit| {
+        let limited = view.set_of(|index| limit_of(index) == Some(**limit));
+        is_widespread(view, tally, agents & limited)
+    };
+    if let Some(limit) = CallLimit::ALL.iter().find(is_shared) {
+        proposal.scope = Some(Scope::parse(limit.as_str()));
     }
     Some(proposal)
 }
