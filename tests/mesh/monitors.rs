@@ -11,6 +11,7 @@ mod pause;
 mod setup;
 mod statuses;
 mod terminal;
+mod timeouts;
 mod traces;
 mod url_lists;
 mod user_login;

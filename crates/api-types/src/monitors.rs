@@ -3,7 +3,7 @@
 //! The body of `PUT /api/v1/monitors/{id}` is a [`MonitorSpec`]. Serializing that type redacts its
 //! secrets, so a client that sends secrets must add them to the JSON itself.
 
-use model::monitor::Grant;
+use model::monitor::{Grant, Timeout};
 use model::{MonitorDefinition, MonitorId, MonitorSpec, Period};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,10 @@ pub struct Monitor {
     pub generation: u64,
     /// Configuration of the monitor, with secrets redacted.
     pub spec: Lenient<MonitorSpec>,
+    /// The timeouts that are not set. `spec` shows their defaults, and sending those back in the
+    /// same form leaves them unset.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub default_timeouts: Vec<Lenient<Timeout>>,
     /// Where the monitor is defined.
     pub managed_by: Lenient<ManagedBy>,
     /// Name of the source that owns the monitor and may prune it. Absent if it has none.
@@ -54,10 +58,16 @@ impl Monitor {
     /// spec that has options is [`Lenient::Unknown`], because [`MonitorSpec`] cannot hold them.
     #[must_use]
     pub fn definition(&self) -> Option<MonitorDefinition> {
-        match &self.spec {
-            Lenient::Known(spec) => Some(spec.clone().into()),
-            Lenient::Unknown(spec) => MonitorDefinition::deserialize(spec).ok(),
+        let mut definition = match &self.spec {
+            Lenient::Known(spec) => spec.clone().into(),
+            Lenient::Unknown(spec) => MonitorDefinition::deserialize(spec).ok()?,
+        };
+        for timeout in &self.default_timeouts {
+            if let Lenient::Known(timeout) = timeout {
+                definition.set_timeout(*timeout, None);
+            }
         }
+        Some(definition)
     }
 
     /// Returns the target's URL, even if the spec has fields that this version does not know.

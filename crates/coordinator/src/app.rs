@@ -156,7 +156,7 @@ async fn start_and_serve(
     let mut listener_tasks = supervisor.group();
     let incoming = accept_connections(config, &state, sockets, &shutdown, &mut listener_tasks)?;
 
-    let omitted = loading::load(&state).await?;
+    let omitted = loading::load(&state, true).await?;
     let mut tasks = supervisor.group();
     features::start_paging(&state, consumers, &mut tasks).await?;
 

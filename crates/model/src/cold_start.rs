@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::monitor::Timeout;
 use crate::{MonitorSpec, Period, Phase, Report, Step};
 
 /// The TypeScript SDK waits this long for a response.
@@ -23,7 +24,7 @@ pub fn needs_longer_timeouts(report: &Report, spec: &MonitorSpec) -> bool {
     let limit = spec
         .step_timeout
         .duration()
-        .min(spec.total_timeout.duration());
+        .min(spec.timeout(Timeout::Total).duration());
     limit < STEP_TIMEOUT.duration()
         && report.steps.iter().any(|step| {
             matches!(
@@ -37,7 +38,7 @@ pub fn needs_longer_timeouts(report: &Report, spec: &MonitorSpec) -> bool {
 /// Lets a monitor wait as long as a client does.
 pub fn lengthen(spec: &mut MonitorSpec) {
     spec.step_timeout = STEP_TIMEOUT;
-    if spec.total_timeout.duration() < TOTAL_TIMEOUT.duration() {
-        spec.total_timeout = TOTAL_TIMEOUT;
+    if spec.timeout(Timeout::Total).duration() < TOTAL_TIMEOUT.duration() {
+        spec.total_timeout = Some(TOTAL_TIMEOUT);
     }
 }

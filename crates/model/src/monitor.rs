@@ -21,6 +21,7 @@ mod options;
 pub(crate) mod policy;
 pub(crate) mod secret;
 mod stored_secrets;
+mod timeouts;
 pub(crate) mod url_secrets;
 pub(crate) mod usage;
 pub(crate) mod validation;
@@ -51,6 +52,7 @@ pub use options::{MonitorOptions, PromptSpec};
 pub use policy::{OutageRule, PolicySpec, Preset};
 pub use secret::Secret;
 pub use stored_secrets::restore_secrets;
+pub use timeouts::{TOTAL_WITH_CALLS, Timeout};
 pub use validation::{FieldError, MAX_REQUESTS_PER_MINUTE, call_problems, is_id, label_problems};
 pub(crate) use warnings::is_variable_name;
 pub use warnings::metric_label_name;
@@ -116,12 +118,15 @@ pub struct MonitorSpec {
     /// Timeout for each step, 1 s to 60 s. Default: 10 s.
     #[serde(default = "default_step_timeout")]
     pub step_timeout: Period,
-    /// Timeout for each tool call, 1 s to 120 s. Default: 10 s.
-    #[serde(default = "default_step_timeout")]
-    pub call_timeout: Period,
-    /// Timeout for the whole probe, 1 s to 5 min. Default: 30 s.
-    #[serde(default = "default_total_timeout")]
-    pub total_timeout: Period,
+    /// Timeout for each tool call, 1 s to 120 s. Default: 60 s, as long as MCP clients wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Period")]
+    pub call_timeout: Option<Period>,
+    /// Timeout for the whole probe, including its calls, 1 s to 5 min. Default: 90 s with `calls`,
+    /// otherwise 30 s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Period")]
+    pub total_timeout: Option<Period>,
     /// Headers to send with every request, at most 32. The values are write-only.
     #[serde(default)]
     pub headers: BTreeMap<String, Secret>,
@@ -269,10 +274,6 @@ const fn default_step_timeout() -> Period {
     Period::seconds(10)
 }
 
-const fn default_total_timeout() -> Period {
-    Period::seconds(30)
-}
-
 impl MonitorSpec {
     /// Creates a spec for `url` with default values for all other fields.
     #[must_use]
@@ -293,8 +294,8 @@ impl MonitorSpec {
             instance: InstanceSpec::default(),
             contract: ContractSpec::default(),
             step_timeout: default_step_timeout(),
-            call_timeout: default_step_timeout(),
-            total_timeout: default_total_timeout(),
+            call_timeout: None,
+            total_timeout: None,
             headers: BTreeMap::new(),
             authorization: None,
             credential_expires_at: None,

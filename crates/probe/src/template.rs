@@ -11,7 +11,7 @@ use mcp::internal::{ErrorRule, PlanOptions};
 use mcp::{ClientInfo, Plan, ToolCall};
 use model::expect::HealthSpec;
 use model::internal::Usage;
-use model::monitor::{AddressFamily, HttpVersions};
+use model::monitor::{AddressFamily, HttpVersions, Timeout};
 use model::{Application, CheckId, MonitorDefinition, MonitorSpec, Severity};
 
 use crate::browser::BrowserCheck;
@@ -186,8 +186,8 @@ fn plan(spec: &MonitorSpec, usage: Usage) -> Plan {
         expect: spec.expect.clone(),
         instance: spec.instance.clone(),
         step_timeout: spec.step_timeout.duration(),
-        call_timeout: spec.call_timeout.duration(),
-        total_timeout: spec.total_timeout.duration(),
+        call_timeout: spec.timeout(Timeout::Call).duration(),
+        total_timeout: spec.timeout(Timeout::Total).duration(),
         keep_listing: spec.contract.watch && usage.accepts("contract"),
         severities: spec.severities.clone(),
         ..Plan::new(spec.url.clone(), ClientInfo::parallax())

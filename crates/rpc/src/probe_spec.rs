@@ -1,7 +1,7 @@
 //! Converts between a monitor's definition and the message that describes its probe.
 
 use model::internal::agent_capabilities;
-use model::monitor::{CallSpec, Secret};
+use model::monitor::{CallSpec, Secret, Timeout};
 use model::{MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl};
 use serde_json::Value;
 
@@ -33,8 +33,8 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
         era: spec.era.to_string(),
         calls: calls.map(encode_call).collect(),
         step_timeout_ms: millis(spec.step_timeout),
-        call_timeout_ms: millis(spec.call_timeout),
-        total_timeout_ms: millis(spec.total_timeout),
+        call_timeout_ms: millis(spec.timeout(Timeout::Call)),
+        total_timeout_ms: millis(spec.timeout(Timeout::Total)),
         headers: headers.collect(),
         severities: severities.collect(),
         lists: spec.lists.iter().map(ToString::to_string).collect(),
@@ -133,8 +133,16 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
     let spec = definition.spec_mut();
     spec.era = parsed("era", &sent.era)?;
     spec.step_timeout = timeout("step_timeout_ms", sent.step_timeout_ms, MAX_STEP_MS)?;
-    spec.call_timeout = timeout("call_timeout_ms", sent.call_timeout_ms, MAX_CALL_MS)?;
-    spec.total_timeout = timeout("total_timeout_ms", sent.total_timeout_ms, MAX_TOTAL_MS)?;
+    spec.call_timeout = Some(timeout(
+        "call_timeout_ms",
+        sent.call_timeout_ms,
+        MAX_CALL_MS,
+    )?);
+    spec.total_timeout = Some(timeout(
+        "total_timeout_ms",
+        sent.total_timeout_ms,
+        MAX_TOTAL_MS,
+    )?);
     for call in &sent.calls {
         spec.calls.push(decode_call(call)?);
     }

@@ -198,6 +198,12 @@ def shifts_traffic(scene: Scene) -> Faults:
     yield from deploy(scene, "1.1", "--revision 9f8d111").expect(ROLLBACK, "the second step")
 
 
+def hangs(scene: Scene) -> Faults:
+    promote_first_release(scene)
+    serve(scene, release("1.1", seconds=600))
+    yield from deploy(scene, "1.1").expect(ROLLBACK, "the release")
+
+
 def never_answers(scene: Scene) -> Faults:
     promote_first_release(scene)
     serve(scene, release("1.1"))
@@ -291,6 +297,7 @@ STORIES = [
         "A release becomes slow in the second step of a shift, with the same revision. It is rolled back.",
         shifts_traffic,
     ),
+    story("hung-release", "The tool of a release hangs. It is rolled back.", hangs),
     story(
         "never-answered",
         "A version never answers. It is promoted, but is not the target of the next rollback.",

@@ -18,6 +18,7 @@ pub(crate) const TOOL: &str = "lookup";
 
 /// How long a probe takes that gets a response.
 const RESPONSE_TIME: Ms = 100;
+const SLOW_CALL: Ms = 13 * SECOND;
 
 /// The outcome of a failure that has an excuse.
 pub(crate) const INCONCLUSIVE: Outcome = Outcome::Inconclusive {
@@ -167,7 +168,12 @@ pub(crate) fn obstruct(seen: &mut Seen, obstacle: Obstacle) {
         }
         Obstacle::Warning if is_ok => (degraded(CheckId::EraAnswered), None),
         Obstacle::IgnoredWarning if is_ok => (degraded(CheckId::NetCertExpiry), None),
-        Obstacle::EndedLogin
+        Obstacle::SlowCall if is_ok && seen.confirms != Some(false) => {
+            seen.took += SLOW_CALL;
+            return;
+        }
+        Obstacle::SlowCall
+        | Obstacle::EndedLogin
         | Obstacle::RejectedCredential
         | Obstacle::CallQuota
         | Obstacle::RequestQuota

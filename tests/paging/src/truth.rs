@@ -50,6 +50,8 @@ pub(crate) enum Obstacle {
     Warning,
     /// The certificate expires soon, and the monitor ignores that warning.
     IgnoredWarning,
+    /// The tool answers after longer than any other step may take.
+    SlowCall,
 }
 
 /// A server and its monitor.

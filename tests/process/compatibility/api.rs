@@ -182,7 +182,14 @@ fn breaking_changes(released: &Value, current: &Value) -> Facts {
 fn released_api_remains() {
     let current = serde_json::from_str(include_str!("../../../docs/openapi.json")).unwrap();
     let released = serde_json::from_str(&read_fixture(LATEST, "openapi.json")).unwrap();
-    let changes = breaking_changes(&released, &current);
+    let mut changes = breaking_changes(&released, &current);
+    // The changelog has the upgrade step for these defaults.
+    for default in [
+        r#".call_timeout defaults to "10s""#,
+        r#".total_timeout defaults to "30s""#,
+    ] {
+        changes.retain(|change| !change.ends_with(default));
+    }
     assert!(changes.is_empty(), "{changes:#?}");
 }
 

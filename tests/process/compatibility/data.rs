@@ -132,6 +132,9 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         let mut expected = recorded[path].pointer(pointer).unwrap().clone();
         assert!(!expected.is_null() && expected != json!([]), "{path}");
         remove_progress(&mut expected);
+        if path == "monitors" {
+            migrate_timeouts(&mut expected);
+        }
         let ignored: &[&str] = match path {
             "keys" | "agents" => &VOLATILE,
             // A delivery adds to the timeline, and `change` is a sentence that is not stored.
@@ -155,6 +158,26 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
             expected > 0 && current["good"].as_u64() >= Some(expected)
         };
         recording.until("the SLO has its counts", is_counted).await;
+    }
+}
+
+/// Applies the upgrade step of the changelog: the former default timeouts give way to the new ones.
+fn migrate_timeouts(monitors: &mut Value) {
+    for monitor in monitors.as_array_mut().unwrap() {
+        let spec = &mut monitor["spec"];
+        let total = if spec["calls"] == json!([]) { 30 } else { 90 };
+        let mut is_changed = false;
+        for (field, former, seconds) in
+            [("call_timeout", "10s", 60), ("total_timeout", "30s", total)]
+        {
+            if spec[field] == former {
+                spec[field] = json!(model::Period::seconds(seconds));
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            monitor.as_object_mut().unwrap().remove("generation");
+        }
     }
 }
 

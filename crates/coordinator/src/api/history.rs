@@ -16,6 +16,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use model::MonitorId;
+use model::monitor::Timeout;
 use serde_json::{Value, json};
 use store::{DynStore, History as _, Store as _};
 use verdict::internal::AccessHistory;
@@ -44,7 +45,7 @@ pub(super) async fn history(
     let interval = state.scheduling.budgets.interval(&monitor);
     let interval = interval.unwrap_or_else(|| spec.interval.duration());
     let summary = |rollup, graded| HistorySummary {
-        uptime: uptime(graded, interval, spec.total_timeout.duration()),
+        uptime: uptime(graded, interval, spec.timeout(Timeout::Total).duration()),
         ..summary(rollup)
     };
     let now = telemetry::clock::wall();

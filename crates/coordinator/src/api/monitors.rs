@@ -95,12 +95,14 @@ fn visible(mut monitor: Monitor, caller: &Caller) -> Monitor {
 
 /// Converts a monitor to its API form, without the details that lists omit.
 fn list_entry(
-    monitor: Monitor,
+    mut monitor: Monitor,
     options: MonitorOptions,
     managed_by: ManagedBy,
     source: Option<String>,
 ) -> wire::Monitor {
+    let default_timeouts = monitor.spec.fill_timeouts();
     wire::Monitor {
+        default_timeouts: default_timeouts.into_iter().map(Lenient::from).collect(),
         id: monitor.id,
         generation: monitor.generation,
         paused: monitor.spec.is_paused(),

@@ -9,7 +9,7 @@ use axum::extract::State;
 use http::StatusCode;
 use model::internal::response::is_captured;
 use model::internal::{Usage, affects_result};
-use model::monitor::FieldError;
+use model::monitor::{FieldError, Timeout};
 use model::period::Period;
 use model::{Monitor, MonitorSpec};
 use store::{DynStore, Store as _};
@@ -189,9 +189,10 @@ pub(super) fn validate(request: ProbeRequest) -> Result<on_demand::ProbeRequest,
         let detail = format!("must be between 1 and {MAX_PER_REGION}, but is {per_region}");
         problems.push(FieldError::new("/agents_per_region", detail));
     }
+    spec.fit_default_timeout(MAX_TIMEOUT.saturating_sub(OVERHEAD));
     // The idle stream test does not count towards `total_timeout`.
     let idle = spec.idle_stream.map(Period::duration);
-    let total = spec.total_timeout.duration() + idle.unwrap_or_default();
+    let total = spec.timeout(Timeout::Total).duration() + idle.unwrap_or_default();
     if total + OVERHEAD > MAX_TIMEOUT {
         let detail = "an on-demand probe may take at most 110s, including `idle_stream`; use a \
                       monitor for longer probes";

@@ -38,6 +38,7 @@ impl Draft {
             return Err(untried(&format!("/headers/{name}")));
         }
 
+        draft.keep_default_timeouts(stored);
         stored.calls.clone_from(&draft.calls);
         stored.headers.clone_from(&draft.headers);
         stored.expect.clone_from(&draft.expect);

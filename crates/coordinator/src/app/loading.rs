@@ -28,7 +28,9 @@ pub(super) async fn load_token_holders(state: &AppState) -> anyhow::Result<()> {
 
 /// Restores the monitors, their recent evidence and maintenance, so that evaluation can start.
 /// Returns the evidence that is left for [`backfill`].
-pub(super) async fn load(state: &AppState) -> anyhow::Result<Vec<Omitted>> {
+///
+/// With `may_migrate`, stored monitors are migrated before anybody can read or edit them.
+pub(super) async fn load(state: &AppState, may_migrate: bool) -> anyhow::Result<Vec<Omitted>> {
     let (monitors, assigner) = (&state.monitors, &state.scheduling.assigner);
     let mut stopwatch = Stopwatch::start();
     let loaded = assigner.restore(|monitor| publish(state, monitor));
@@ -49,6 +51,10 @@ pub(super) async fn load(state: &AppState) -> anyhow::Result<Vec<Omitted>> {
     }
     let restored = monitors.maintenance.restore().await;
     restored.context("restoring declared maintenance")?;
+    if may_migrate {
+        let migrated = with_retries("monitor-loader", || monitors.registry.migrate()).await;
+        migrated.context("migrating the monitors")?;
+    }
     // The first schedule of each agent must include the monitors from files.
     if let Some(directory_sync) = &monitors.directory_sync {
         directory_sync.sync().await;

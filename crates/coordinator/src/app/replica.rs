@@ -10,6 +10,7 @@ mod leases;
 mod routing;
 pub(crate) mod settings;
 mod term;
+mod upgrade;
 mod window_parts;
 
 use std::sync::Arc;
@@ -112,6 +113,7 @@ pub(super) async fn run(
         address: (cluster.advertise.clone()).unwrap_or(peer_socket.local_addr()?.to_string()),
         endpoint: config.agent_endpoint(addresses.grpc),
         reads_window_parts: true,
+        has_default_timeouts: true,
     };
     let Some(store) = shutdown
         .run_until_cancelled(first_connection(&config, &cluster))

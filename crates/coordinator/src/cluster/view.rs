@@ -17,6 +17,9 @@ pub(crate) struct Contact {
     /// Whether the replica reads the parts of latency windows. Release 0.5.0 does not.
     #[serde(default)]
     pub(crate) reads_window_parts: bool,
+    /// Whether the replica leaves the default timeouts of a monitor unset. Release 0.10.0 stores them.
+    #[serde(default)]
+    pub(crate) has_default_timeouts: bool,
 }
 
 /// One member of the cluster.

@@ -9,7 +9,7 @@ use model::credential::WallState;
 use model::{CheckId, MonitorId};
 use rpc::v1;
 use serde::{Deserialize, Serialize};
-use store::{DynStore, Kind, Store as _, StoreError};
+use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use crate::base::clock::unix_ms;
 use crate::base::table::read_or_empty;
@@ -157,6 +157,40 @@ pub(crate) async fn restore(store: &DynStore, credentials: &Credentials) -> Resu
         }
     }
     Ok(())
+}
+
+/// The results from before a change of monitors that cannot affect the check.
+pub(crate) struct KeptResults(Vec<(MonitorId, AuthCheckResult)>);
+
+impl KeptResults {
+    pub(crate) fn of(credentials: &Credentials, ids: &[MonitorId]) -> Self {
+        let state = credentials.lock();
+        let result = |id: &MonitorId| Some((id.clone(), state.known.get(id)?.wall.clone()?));
+        Self(ids.iter().filter_map(result).collect())
+    }
+
+    /// Gives the results to the monitors' new generations.
+    pub(crate) async fn restore(
+        mut self,
+        store: &DynStore,
+        credentials: &Credentials,
+    ) -> Result<(), StoreError> {
+        for (id, wall) in &mut self.0 {
+            if let Some(known) = credentials.lock().known.get_mut(id) {
+                wall.generation = known.generation;
+                *wall = known.wall.get_or_insert_with(|| wall.clone()).clone();
+            }
+        }
+        let mut rows = Transaction::new();
+        for (id, wall) in &self.0 {
+            let row = serde_json::to_vec(wall).map_err(StoreError::permanent)?;
+            rows = rows.put(Kind::Wall, id.as_str(), row);
+        }
+        if !rows.is_empty() {
+            let _ = store.commit(rows).await?;
+        }
+        Ok(())
+    }
 }
 
 async fn store_result(

@@ -3,6 +3,7 @@
 
 mod batch;
 mod changes;
+mod migration;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

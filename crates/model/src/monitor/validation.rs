@@ -152,8 +152,13 @@ impl MonitorSpec {
         };
         check_range("/interval", self.interval, 10, 86_400);
         check_range("/step_timeout", self.step_timeout, 1, 60);
-        check_range("/call_timeout", self.call_timeout, 1, 120);
-        check_range("/total_timeout", self.total_timeout, 1, 300);
+        check_range("/call_timeout", self.timeout(super::Timeout::Call), 1, 120);
+        check_range(
+            "/total_timeout",
+            self.timeout(super::Timeout::Total),
+            1,
+            300,
+        );
         if let Some(idle) = self.idle_stream {
             check_range("/idle_stream", idle, 1, 600);
         }

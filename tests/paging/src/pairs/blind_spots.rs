@@ -211,7 +211,7 @@ fn is_hidden_by_refusal(pair: &Pair) -> bool {
         }
         Obstacle::CallQuota => matches!(pair.fault, None | Some(Fault::ToolError)),
         Obstacle::RequestQuota => !matches!(pair.fault, Some(Fault::Refused | Fault::Broken(_))),
-        Obstacle::Warning | Obstacle::IgnoredWarning => false,
+        Obstacle::Warning | Obstacle::IgnoredWarning | Obstacle::SlowCall => false,
     }
 }
 

@@ -114,6 +114,7 @@ const fn for_verdict(verdict: Verdict) -> &'static [Distraction] {
         Verdict::Degraded => &[
             D::Obstacle(Obstacle::Warning),
             D::Obstacle(Obstacle::IgnoredWarning),
+            D::Obstacle(Obstacle::SlowCall),
             D::Warning(Acknowledged),
             D::Warning(Snoozed),
         ],

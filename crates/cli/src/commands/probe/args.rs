@@ -84,23 +84,13 @@ pub(crate) struct Args {
     /// OAuth client and client certificate options
     #[command(flatten)]
     pub(crate) credential: super::credential::Options,
-    /// Timeout for the whole probe
-    #[arg(
-        long,
-        value_name = "TIME",
-        default_value = "30s",
-        help_heading = "Timeouts"
-    )]
-    pub(crate) timeout: Period,
-    /// Timeout for each step
-    #[arg(
-        long,
-        value_name = "TIME",
-        default_value = "10s",
-        help_heading = "Timeouts"
-    )]
-    pub(crate) step_timeout: Period,
-    /// Timeout for each tool call, at most 120s [default: the step timeout]
+    /// Timeout for the whole probe [default: 30s, or 90s with calls]
+    #[arg(long, value_name = "TIME", help_heading = "Timeouts")]
+    pub(crate) timeout: Option<Period>,
+    /// Timeout for each step [default: 10s]
+    #[arg(long, value_name = "TIME", help_heading = "Timeouts")]
+    pub(crate) step_timeout: Option<Period>,
+    /// Timeout for each tool call, at most 120s [default: 60s, or --step-timeout if it is given]
     #[arg(long, value_name = "TIME", value_parser = parse_call_timeout, help_heading = "Timeouts")]
     pub(crate) call_timeout: Option<Period>,
     /// Override the severity of a check, for example `http.notif_202=degrade`. Repeatable

@@ -2,7 +2,7 @@
 
 use dial::{Dialer, DialerOptions, TlsOptions};
 use mcp::Plan;
-use model::monitor::{AddressFamily, HttpVersions};
+use model::monitor::{AddressFamily, HttpVersions, TOTAL_WITH_CALLS};
 use model::{MonitorDefinition, Period, TargetUrl};
 
 use super::{Args, Error};
@@ -15,10 +15,12 @@ pub(super) fn definition(args: &Args, target: TargetUrl) -> Result<MonitorDefini
     let spec = definition.spec_mut();
     spec.era = args.era;
     spec.calls = args.calls()?;
-    (spec.step_timeout, spec.total_timeout) = (args.step_timeout, args.timeout);
+    spec.step_timeout = args.step_timeout.unwrap_or(spec.step_timeout);
+    let default_total = args.call_read_only.then_some(TOTAL_WITH_CALLS);
+    spec.total_timeout = args.timeout.or(default_total);
     let longest_call = Period::seconds(Plan::MAX_CALL_TIMEOUT.as_secs());
-    let call_timeout = args.call_timeout.unwrap_or(args.step_timeout);
-    spec.call_timeout = call_timeout.min(longest_call);
+    let call_timeout = args.call_timeout.or(args.step_timeout);
+    spec.call_timeout = call_timeout.map(|timeout| timeout.min(longest_call));
     spec.severities = args.severity.iter().copied().collect();
     spec.family = match (args.ipv4, args.ipv6) {
         (true, _) => AddressFamily::Ipv4,

@@ -71,6 +71,12 @@ impl Schemas {
             }
         }
 
+        // A stored spec can lack these fields, but a response has the values that apply.
+        let spec = components.get_mut("MonitorSpec");
+        if let Some(required) = spec.and_then(|spec| spec["required"].as_array_mut()) {
+            required.extend(["call_timeout", "total_timeout"].map(Value::from));
+        }
+
         let extended = extended(&components);
         for (name, schema) in &mut components {
             if let Ok(schema) = <&mut Schema>::try_from(schema)

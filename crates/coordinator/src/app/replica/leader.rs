@@ -1,9 +1,10 @@
 //! Runs the control plane on the replica that holds the leader's lease.
 
+mod store_watch;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::StoreHealth;
 use anyhow::Context as _;
 use futures_util::future::OptionFuture;
 use store::{DynStore, Kind, StoreError};
@@ -11,15 +12,14 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::Process;
 use super::endpoints::{endpoint_map, follow_endpoints};
 use super::leases::LeasesError;
+use super::{Process, upgrade};
 use crate::access::keys::FILE_ID;
 use crate::app::background::{self, ControlTasks};
 use crate::app::builder::Settings;
 use crate::app::data_plane::DataPlane;
 use crate::app::listeners::{self, Incoming, Public};
-use crate::app::store_alarm::{CHECK_INTERVAL, StoreWatch};
 use crate::app::{features, loading, wiring};
 use crate::base::table::read_or_empty;
 use crate::base::tasks::{Supervisor, TaskGroup};
@@ -29,6 +29,8 @@ use crate::control::feed::FeedConsumers;
 use crate::identity::tls::Accepted;
 use crate::replica::owners::Owners;
 use crate::state::AppState;
+
+pub(super) use store_watch::watch_store;
 
 /// How long requests in progress may delay a handover.
 pub(super) const REQUEST_GRACE: Duration = Duration::from_secs(1);
@@ -238,7 +240,8 @@ impl ControlPlane {
                 state.features.incidents.watch_loading().await;
                 anyhow::Ok(())
             };
-            tokio::try_join!(load(&state, config, &owners, &mut renewer), paging)?;
+            let loading = self.load(&state, config, &owners, &mut renewer);
+            tokio::try_join!(loading, paging)?;
             control_tasks = Some(ControlTasks::start(
                 &state,
                 &self.data,
@@ -246,11 +249,7 @@ impl ControlPlane {
                 config,
                 supervisor,
             )?);
-            tasks.spawn(
-                "history-retention",
-                self.data.cleanup(&state.store).run_retention(),
-            );
-            tasks.spawn("owner-reports", Arc::clone(&owners).watch_reports());
+            self.start_upkeep(&state, &owners, &mut tasks);
             tracing::info!(
                 monitors = owners.summaries.len(),
                 "this replica is the leader"
@@ -283,6 +282,31 @@ impl ControlPlane {
             renewer.join()
         );
         result.unwrap_or(Ok(()))
+    }
+
+    /// Loads the monitors, and renews their tokens in `renewer` from the start.
+    async fn load(
+        &self,
+        state: &Arc<AppState>,
+        config: &Settings,
+        owners: &Owners,
+        renewer: &mut TaskGroup,
+    ) -> anyhow::Result<()> {
+        loading::load_token_holders(state).await?;
+        background::spawn_renewer(state, config, renewer);
+        let may_migrate = upgrade::is_complete(&self.process.view.borrow());
+        loading::load(state, may_migrate).await?;
+        owners.expect_reports();
+        Ok(())
+    }
+
+    /// Starts the tasks that only the leader of a cluster has.
+    fn start_upkeep(&self, state: &Arc<AppState>, owners: &Arc<Owners>, tasks: &mut TaskGroup) {
+        let retention = self.data.cleanup(&state.store).run_retention();
+        tasks.spawn("history-retention", retention);
+        tasks.spawn("owner-reports", Arc::clone(owners).watch_reports());
+        let view = self.process.view.subscribe();
+        tasks.spawn("migration", upgrade::migrate(Arc::clone(state), view));
     }
 
     /// Starts the servers, and offers them to the replicas.
@@ -338,35 +362,6 @@ impl ControlPlane {
     }
 }
 
-/// Alerts if the database fails while this replica leads, until any replica can use it again.
-pub(super) async fn watch_store(process: Arc<Process>) -> anyhow::Result<()> {
-    let (mut watch, mut was_last_leader) = (StoreWatch::new(&process.config)?, false);
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        let leader = process.leader.borrow().clone();
-        if let Some(leader) = leader {
-            was_last_leader = true;
-            watch.follow(&leader.state);
-            if leader
-                .freeze
-                .run_until_cancelled(watch.check(&leader.state))
-                .await
-                .is_some()
-            {
-                continue;
-            }
-        }
-        let own = process.status.health();
-        was_last_leader &= !own.has_lease || own.is_leader;
-        let health = if was_last_leader && !process.status.is_isolated() {
-            StoreHealth::Stalled
-        } else {
-            StoreHealth::Writable
-        };
-        watch.report(health, &[]);
-    }
-}
-
 /// Sorts a failed start into those that the database caused, and invalid settings or data.
 fn classify(error: anyhow::Error) -> LeasesError {
     let is_passing = |cause: &StoreError| {
@@ -380,18 +375,4 @@ fn classify(error: anyhow::Error) -> LeasesError {
     } else {
         LeasesError::Fatal(error)
     }
-}
-
-/// Loads the monitors, and renews their tokens in `renewer` from the start.
-async fn load(
-    state: &Arc<AppState>,
-    config: &Settings,
-    owners: &Owners,
-    renewer: &mut TaskGroup,
-) -> anyhow::Result<()> {
-    loading::load_token_holders(state).await?;
-    background::spawn_renewer(state, config, renewer);
-    loading::load(state).await?;
-    owners.expect_reports();
-    Ok(())
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::internal::{Usage, required_capabilities};
-use model::monitor::HttpVersions;
+use model::monitor::{HttpVersions, Timeout};
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
 use model::{Monitor, MonitorDefinition, MonitorSpec};
 use rpc::internal::{encode_probe, v1};
@@ -78,7 +78,7 @@ impl OnDemandRunner {
         if spec.authorization.is_some() && encoded.access_token.is_empty() {
             notes.push("The probe had no access token, because none has been obtained.".into());
         }
-        let default_timeout = MAX_TIMEOUT.min(spec.total_timeout.duration() + OVERHEAD);
+        let default_timeout = MAX_TIMEOUT.min(spec.timeout(Timeout::Total).duration() + OVERHEAD);
         let request = ProbeRequest {
             spec,
             selection,

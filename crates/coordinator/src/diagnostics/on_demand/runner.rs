@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::monitor::FieldError;
+use model::monitor::{FieldError, Timeout};
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
 use model::{Monitor, MonitorDefinition, Report, Step};
 use rpc::internal::{encode_probe, v1};
@@ -172,7 +172,7 @@ impl OnDemandRunner {
                 monitor_id: monitor.id.to_string(),
                 generation: monitor.generation,
                 to_step: to_step.to_string(),
-                timeout_ms: millis(spec.total_timeout.duration()),
+                timeout_ms: millis(spec.timeout(Timeout::Total).duration()),
                 with_calls,
                 is_complete: false,
             };

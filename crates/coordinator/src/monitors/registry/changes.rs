@@ -221,6 +221,9 @@ impl Registry {
             spec.keep_secrets(stored.as_deref())
                 .map_err(RegistryError::Fields)?;
         }
+        if let Some(before) = before {
+            spec.keep_default_timeouts(before);
+        }
         validate(&id, &spec)?;
         // A script may keep applying a monitor that an earlier release accepted.
         if before != Some(&spec)

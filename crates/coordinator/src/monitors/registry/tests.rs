@@ -223,3 +223,32 @@ async fn a_batch_stops_at_the_limit_and_a_full_registry_accepts_edits() {
     let refusal = RegistryError::Full(MAX_CLUSTER_MONITORS).to_string();
     assert!(refusal.contains("cluster's limit of 1000000 monitors"));
 }
+
+#[tokio::test]
+async fn the_former_default_timeouts_are_unset_once() {
+    let registry = registry();
+    let store = async |name: &str, call: &str, total: &str| {
+        let spec = serde_json::json!({
+            "url": "https://h.example/mcp", "call_timeout": call, "total_timeout": total,
+        });
+        let (id, spec) = (name.parse().unwrap(), serde_json::from_value(spec).unwrap());
+        registry.store.put_monitor(&id, spec).await.unwrap();
+    };
+    let seconds = async |name: &str| {
+        let monitor = registry.store.monitor(&name.parse().unwrap()).await;
+        let spec = monitor.unwrap().unwrap().spec;
+        [spec.call_timeout, spec.total_timeout].map(|it| it.map(|it| it.duration().as_secs()))
+    };
+    store("defaults", "10s", "30s").await;
+    store("own-total", "10s", "20s").await;
+    store("own-call", "25s", "30s").await;
+
+    registry.migrate().await.unwrap();
+    assert_eq!(seconds("defaults").await, [None, None]);
+    assert_eq!(seconds("own-total").await, [None, Some(20)]);
+    assert_eq!(seconds("own-call").await, [Some(25), None]);
+
+    store("defaults", "10s", "30s").await;
+    registry.migrate().await.unwrap();
+    assert_eq!(seconds("defaults").await, [Some(10), Some(30)]);
+}

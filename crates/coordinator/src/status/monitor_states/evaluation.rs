@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
 use model::internal::affects_result;
+use model::monitor::Timeout;
 use model::{MonitorSpec, RegionState, Step};
 use verdict::evaluator::CurrentVerdict;
 use verdict::internal::{
@@ -66,7 +67,7 @@ pub(super) fn policy(spec: &MonitorSpec, interval: Duration) -> Policy {
             });
         }
     }
-    let timeout = duration_ms(spec.total_timeout.duration());
+    let timeout = duration_ms(spec.timeout(Timeout::Total).duration());
     let hosting = spec.hosting.as_deref().unwrap_or_default();
     let policy = Policy {
         calls,
@@ -271,6 +272,9 @@ impl MonitorStates {
 
 /// Returns a hash of the settings that decide whether a probe succeeds.
 pub(crate) fn probe_hash(spec: &MonitorSpec) -> u64 {
+    // The migration of these timeouts is nobody's edit, so the monitor keeps what it has learned.
+    let mut spec = spec.clone();
+    spec.unset_former_default_timeouts();
     let (all, mut hasher) = (
         serde_json::to_value(spec).unwrap_or_default(),
         DefaultHasher::new(),

@@ -1,7 +1,7 @@
 //! The folded section of a monitor's form: regions, timeouts and limits.
 
-use model::monitor::CallSpec;
-use model::{MonitorDefinition, MonitorSpec, Period};
+use model::monitor::{CallSpec, TOTAL_WITH_CALLS, Timeout};
+use model::{MonitorDefinition, MonitorSpec};
 use pages::internal::Input;
 use serde_json::{Value, json};
 
@@ -10,28 +10,13 @@ use crate::web::fields::Fields;
 use crate::web::form::typed::joined;
 use crate::web::form::{Form, field};
 
-/// The name, the label and the hint of each timeout, in the order of [`timeouts`].
-const TIMEOUTS: [(&str, &str, &str); 3] = [
-    (
-        "step_timeout",
-        "Timeout for each request",
-        "Use 60s for a server that scales to zero.",
-    ),
-    ("call_timeout", "Timeout for each tool call", ""),
-    ("total_timeout", "Timeout for the whole probe", ""),
-];
+const STEP_TIMEOUT: &str = "step_timeout";
+const CALL_TIMEOUT: &str = "call_timeout";
+const TOTAL_TIMEOUT: &str = "total_timeout";
 const REQUIRED_TOOLS: &str = "expect/tools";
 const MAX_TOTAL: &str = "expect/max_total";
 /// A field of the form of release 0.7.0, which a replica of that release can still serve.
 const CONTAINS: &str = "expected_text";
-
-const fn timeouts(spec: &mut MonitorSpec) -> [&mut Period; 3] {
-    [
-        &mut spec.step_timeout,
-        &mut spec.call_timeout,
-        &mut spec.total_timeout,
-    ]
-}
 
 /// Returns the assertion that [`CONTAINS`] edits.
 fn assertion(text: &str) -> Value {
@@ -53,12 +38,9 @@ fn expected_text(call: &CallSpec) -> Option<(usize, &str)> {
 
 /// Adds the initial values for a stored monitor.
 pub(super) fn describe(stored: &MonitorDefinition, values: &mut Fields) {
-    for ((name, ..), timeout) in TIMEOUTS
-        .into_iter()
-        .zip(timeouts(&mut stored.spec().clone()))
-    {
-        values.add(name, timeout.to_string());
-    }
+    values.add(STEP_TIMEOUT, stored.step_timeout.to_string());
+    values.add(CALL_TIMEOUT, joined(stored.call_timeout));
+    values.add(TOTAL_TIMEOUT, joined(stored.total_timeout));
     values.add("regions", joined(&stored.regions));
     values.add(REQUIRED_TOOLS, joined(&stored.expect.tools));
     values.add(MAX_TOTAL, joined(stored.expect.max_total));
@@ -91,12 +73,14 @@ pub(super) fn declare(form: &mut Form<'_>, defaults: &MonitorDefinition) {
         picker,
         "Without a selection, every region probes the server.",
     )]);
-    for ((name, label, hint), default) in TIMEOUTS
-        .into_iter()
-        .zip(timeouts(&mut defaults.spec().clone()))
-    {
-        form.row([text(name, label, hint).with_default(default)]);
-    }
+    let hint = "Use 60s for a server that scales to zero.";
+    let step = text(STEP_TIMEOUT, "Timeout for each request", hint);
+    form.row([step.with_default(defaults.step_timeout)]);
+    let call = text(CALL_TIMEOUT, "Timeout for each tool call", "");
+    form.row([call.with_default(defaults.timeout(Timeout::Call))]);
+    let total = text(TOTAL_TIMEOUT, "Timeout for the whole probe", "");
+    let without_calls = defaults.timeout(Timeout::Total);
+    form.row([total.with_default(format!("{without_calls}, or {TOTAL_WITH_CALLS} with calls"))]);
     form.row([
         text(
             REQUIRED_TOOLS,
@@ -113,13 +97,10 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failu
     if !form.values.has(MAX_TOTAL) {
         return Ok(());
     }
-    let mut defaults = MonitorDefinition::new(spec.url.clone());
-    let pairs = timeouts(spec)
-        .into_iter()
-        .zip(timeouts(defaults.spec_mut()));
-    for ((name, ..), (timeout, default)) in TIMEOUTS.into_iter().zip(pairs) {
-        *timeout = form.read(name)?.unwrap_or(*default);
-    }
+    let default = MonitorSpec::new(spec.url.clone()).step_timeout;
+    spec.step_timeout = form.read(STEP_TIMEOUT)?.unwrap_or(default);
+    spec.call_timeout = form.read(CALL_TIMEOUT)?;
+    spec.total_timeout = form.read(TOTAL_TIMEOUT)?;
     spec.regions = form.read_list("regions")?;
     spec.expect.max_total = form.read(MAX_TOTAL)?;
     if !form.is_untouched(REQUIRED_TOOLS) {

@@ -40,6 +40,7 @@ impl Request {
             let problem = "agents check widgets only for monitors; remove this option or --regions";
             return Err(UsageError::Mesh("--widgets", problem).into());
         }
+        definition.fit_default_timeout(MAX_DURATION);
         let template = Template::new(&definition, Usage::Local)?;
         // The `--idle-stream` time is not part of the probe's total timeout.
         let duration = template.plan.total_timeout + template.plan.idle.unwrap_or_default();
