@@ -34,6 +34,12 @@ impl Watch {
 
     /// Reports an outage, a lockout, or anything that ends the observation.
     pub(super) fn observe_monitor(&mut self, seen: &Observation, now: Ms) {
+        if let Some((started, failure)) = &seen.failure
+            && *started >= self.core.warmup_until
+        {
+            self.core.latest_failure = Some(failure.clone());
+        }
+
         let interruption = match seen.interruption {
             Some(Interruption::Deleted) => Some("The monitor was deleted."),
             Some(Interruption::Paused) => Some("The monitor is paused."),
@@ -91,11 +97,6 @@ impl Watch {
     pub(super) fn observe_schedule(&mut self, seen: &Observation, now: Ms) {
         if seen.upgrade_advice.is_some() && self.core.decision() == Decision::Pending {
             self.core.upgrade_advice.clone_from(&seen.upgrade_advice);
-        }
-        if let Some((started, failure)) = &seen.failure
-            && *started >= self.core.warmup_until
-        {
-            self.core.latest_failure = Some(failure.clone());
         }
 
         let Some(interval) = seen.interval else {

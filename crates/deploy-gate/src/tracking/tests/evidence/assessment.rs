@@ -63,6 +63,23 @@ fn one_agent_decides_if_the_other_is_blocked_or_has_left() {
     }
 }
 
+/// That happens if a tool hangs, because the outage is known before the gate's own probes time out.
+#[test]
+fn a_rollback_at_the_first_failure_quotes_it() {
+    const ERROR: &str = "The latest error was a timeout.";
+    let mut run = with_defaults();
+    run.run(PAIR, 0..2, |_, _| fails(false));
+
+    run.seen.failure = Some((2000, ERROR.to_owned()));
+    run.seen.downtime = Some(Downtime {
+        since: 2000,
+        lockout: None,
+    });
+    let gate = run.run(PAIR, 2..3, |_, _| fails(true));
+    assert_eq!(gate.decision, Rollback);
+    assert!(gate.why.contains(ERROR), "{}", gate.why);
+}
+
 #[test]
 fn an_outage_rolls_back_only_if_it_outlasts_the_warm_up() {
     for (is_down, decision) in [(true, Rollback), (false, Pending)] {
