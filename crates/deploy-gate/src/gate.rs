@@ -302,6 +302,9 @@ impl Gate {
 
     /// Promotes if nothing is missing, and gives up if waiting cannot help.
     fn conclude(&mut self, now: Ms) {
+        if now >= self.timeout_at() {
+            self.allow_for_slow_probes();
+        }
         let missing = self.missing();
         let is_complete_at = |deadline| self.late_agents(deadline).is_empty();
         if missing.is_empty() {

@@ -32,15 +32,31 @@ impl Gate {
         let interval = ms(interval).max(1);
         let rounds = self.rounds_to_promote(assigned);
         let promotion_time = rounds.map(|rounds| rounds.saturating_mul(interval));
-        if let Some(time) = promotion_time.filter(|_| self.spec.timeout.is_none()) {
-            // The margin allows for a few bad or missed probes.
-            let wanted = time.saturating_add(time / 2).min(MAX_TIMEOUT);
-            self.schedule.timeout = self.schedule.timeout.max(wanted);
+        if let Some(time) = promotion_time {
+            self.grow_timeout(time);
         }
         if interval != self.schedule.interval {
             self.round_end = self.now.max(self.warmup_until) + interval;
         }
         (self.schedule.interval, self.schedule.promotion_time) = (interval, promotion_time);
+    }
+
+    /// Lets the default timeout grow if every agent skips rounds because its probes work but are slow.
+    /// Call this only when the timeout has passed, so that a brief slowdown does not lengthen a gate.
+    pub(crate) fn allow_for_slow_probes(&mut self) {
+        let durations = self.agents.iter().map(|it| it.last_success.unwrap_or(0));
+        let rounds_per_probe = durations.min().unwrap_or(0) / self.schedule.interval + 1;
+        if let Some(time) = self.schedule.promotion_time {
+            self.grow_timeout(time.saturating_mul(rounds_per_probe));
+        }
+    }
+
+    fn grow_timeout(&mut self, promotion_time: Ms) {
+        if self.spec.timeout.is_none() {
+            // The margin allows for a few bad or missed probes.
+            let wanted = promotion_time.saturating_add(promotion_time / 2);
+            self.schedule.timeout = self.schedule.timeout.max(wanted.min(MAX_TIMEOUT));
+        }
     }
 
     fn rounds_to_promote(&self, assigned: &[Agent]) -> Option<u64> {

@@ -78,6 +78,33 @@ fn promotes_when_the_observation_time_ends_and_ignores_the_warmup() {
 }
 
 #[test]
+fn the_default_timeout_waits_for_a_tool_that_is_slow_but_works() {
+    for (spec, decision) in [
+        (json!({}), Decision::Promote),
+        (json!({ "timeout": "10m" }), Decision::Inconclusive),
+    ] {
+        let agents = [0, 2].map(|n| Agent {
+            baseline_p95: None,
+            ..agent(n)
+        });
+        let mut gate = gate_with(spec, None, agents.iter().cloned());
+        gate.handle_schedule(Duration::from_secs(5), &agents);
+        for started in (0..1_800_000).step_by(15_000) {
+            let probe = Probe {
+                started,
+                result: ProbeResult::Ok(Duration::from_secs(13)),
+                version: None,
+            };
+            for agent in &agents {
+                gate.handle_probe(&agent.name, probe, started + 13_000);
+            }
+            gate.advance(started + 13_000);
+        }
+        assert_eq!(gate.decision(), decision, "{}", gate.why());
+    }
+}
+
+#[test]
 fn rolls_back_errors_or_slowness_in_all_regions() {
     for (bad, words) in [
         (ProbeResult::NetworkError, "Failures remain"),
