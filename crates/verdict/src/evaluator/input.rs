@@ -254,7 +254,13 @@ impl Evaluator {
         self.record_latency(arrival, details);
 
         let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
-        ballots.record(index, observations, (seen.began, now), ttl, true);
+        let known = ballots.protocol_vote(index).observation;
+        if seen.confirms == Some(false) && known.call_limit().is_some() {
+            // Only a probe that makes the call can show that it has become complete.
+            ballots.record(index, &vec![Some(known)], (seen.began, now), ttl, true);
+        } else {
+            ballots.record(index, observations, (seen.began, now), ttl, true);
+        }
         let ballot = &mut ballots[index];
         ballot.is_failing = false;
         // A confirmation without tool calls does not show how long a full probe takes.

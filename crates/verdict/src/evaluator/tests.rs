@@ -300,6 +300,7 @@ impl World {
             took,
             outcome,
             tool: behavior.failing_tool(),
+            call_limit: self.serial.call_limit.filter(|_| with_calls != Some(false)),
             confirms: with_calls,
             retry_after: matches!(behavior, Behavior::Limited | Behavior::Unavailable)
                 .then_some(self.retry_after)

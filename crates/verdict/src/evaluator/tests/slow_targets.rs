@@ -6,6 +6,8 @@ mod long_calls;
 
 use std::collections::BTreeMap;
 
+use model::internal::CallLimit;
+
 use super::*;
 
 const MINUTE: Ms = 60 * SECOND;
@@ -44,6 +46,8 @@ pub(super) struct SerialServer {
     scheduled_until: BTreeMap<usize, Ms>,
     /// The start and the end of each confirmation with calls.
     confirming_calls: Vec<(Ms, Ms)>,
+    /// What keeps the probe from completing a call that the tool answers.
+    pub(super) call_limit: Option<CallLimit>,
 }
 
 impl SerialServer {
@@ -62,6 +66,10 @@ impl SerialServer {
         let (outcome, delay) = match trouble {
             Trouble::FailsAfter(delay) => (failed(Step::ToolsCall, Reason::ToolError), delay),
             Trouble::SucceedsAfter(delay) => (Outcome::Ok, delay),
+            Trouble::ToolTakes(delay) if self.call_limit.is_some() => {
+                let checks = vec![CheckId::CallExpected];
+                return (Outcome::Degraded { checks }, wait + delay);
+            }
             Trouble::ToolTakes(delay) => return (Outcome::Ok, wait + delay),
             Trouble::ToolHangs | Trouble::Frozen => {
                 return (timeout(Step::ToolsCall), wait + CALL_TIMEOUT);

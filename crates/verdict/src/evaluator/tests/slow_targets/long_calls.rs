@@ -96,3 +96,20 @@ fn frozen_server_pages_as_soon_beside_a_slow_tool() {
         assert!(paged <= MINUTE, "{}: {paged} ms", world.name);
     }
 }
+
+#[test]
+fn incomplete_call_that_becomes_slow_has_not_recovered() {
+    for trouble in [Trouble::ToolTakes(20 * SECOND), Trouble::ToolHangs] {
+        for (_, mut world) in fleets() {
+            world.serial.call_limit = Some(CallLimit::Size);
+            world.suffer(Trouble::ToolTakes(0), 3 * MINUTE);
+            assert_eq!(world.evaluator.standing().verdict, Verdict::Degraded);
+
+            let before = world.verdicts().len();
+            world.suffer(trouble, 3 * MINUTE);
+            let later = &world.verdicts()[before..];
+            let has_recovered = later.iter().any(|(verdict, _)| *verdict == Verdict::Up);
+            assert!(!has_recovered, "{trouble:?}, {}: {later:?}", world.name);
+        }
+    }
+}
