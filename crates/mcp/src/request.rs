@@ -11,6 +11,9 @@ use crate::exchange::Request;
 use crate::header;
 use crate::plan::ClientInfo;
 
+/// The error with which the probe answers a server's request.
+pub(crate) const REFUSAL: &str = "this client is a monitor and does not support this method";
+
 pub(crate) const META_VERSION: &str = "io.modelcontextprotocol/protocolVersion";
 const META_CAPABILITIES: &str = "io.modelcontextprotocol/clientCapabilities";
 const META_CLIENT: &str = "io.modelcontextprotocol/clientInfo";
@@ -126,9 +129,8 @@ impl ProtocolState {
         } else if method == "roots/list" && self.capabilities().get("roots").is_some() {
             json!({ "jsonrpc": "2.0", "id": id, "result": { "roots": [] } })
         } else {
-            let message = "this client is a monitor and does not support this method";
             json!({ "jsonrpc": "2.0", "id": id,
-                "error": { "code": -32601, "message": message } })
+                "error": { "code": -32601, "message": REFUSAL } })
         };
         self.post(&body)
     }

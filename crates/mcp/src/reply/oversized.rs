@@ -105,10 +105,11 @@ impl Reader {
     }
 }
 
+/// Returns whether a message is a result that does not call itself an error.
 fn starts_result(message: &[u8]) -> bool {
-    const MEMBER: &[u8] = b"\"result\"";
     let envelope = &message[..message.len().min(ENVELOPE_BYTES)];
-    envelope.windows(MEMBER.len()).any(|part| part == MEMBER)
+    let has = |member: &[u8]| envelope.windows(member.len()).any(|part| part == member);
+    has(br#""result""#) && !has(br#""isError":true"#) && !has(br#""isError": true"#)
 }
 
 /// Returns whether `chunk` completes a blank line. `is_line_empty` is the state between chunks.

@@ -9,15 +9,21 @@ use model::{CheckId, Client, Era, Reason, Step};
 use super::Sequence;
 use super::requests::ExtraParams;
 use crate::reply::{Fault, SizeLimit};
+use crate::request::REFUSAL;
 
-/// How SDKs report that the client has not declared a capability.
-const UNSUPPORTED: [&str; 6] = [
-    "not support",
-    "n't support",
-    "unsupported",
-    "not available",
-    "not declare",
-    "capabilit",
+/// What a server can ask of a client: the capability, its method, and the limit that the probe meets.
+const CAPABILITIES: [(&str, &str, CallLimit); 3] = [
+    ("elicitation", "elicitation/create", CallLimit::Input),
+    ("sampling", "sampling/createmessage", CallLimit::Extension),
+    ("roots", "roots/list", CallLimit::Extension),
+];
+/// How SDKs and tools say that the client lacks the capability that follows.
+const CLIENT_LACKS: [&str; 5] = [
+    "client does not support",
+    "client doesn't support",
+    "client did not declare",
+    "client must support",
+    "client that supports",
 ];
 
 /// Returns the limit that the probe meets when it refuses a server's request.
@@ -30,27 +36,40 @@ pub(super) fn of_request(method: &str) -> Option<CallLimit> {
     }
 }
 
-/// Returns the limit that a tool's error names. The legacy era has no error code for it.
+/// Returns the limit that a tool's error names. The legacy era has no error code for it, and the Python
+/// SDK uses none in the modern era.
+///
+/// The names of capabilities also occur in the errors of a tool's own work, so only whole phrases count.
 pub(super) fn named_in(error: &str) -> Option<CallLimit> {
     let error = error.to_ascii_lowercase();
-    let mentions = |phrases: &[&str]| phrases.iter().any(|phrase| error.contains(phrase));
-    if !mentions(&UNSUPPORTED) {
-        return None;
-    }
+    let named = CAPABILITIES.into_iter().find(|(capability, method, _)| {
+        error.contains(method) || says_client_lacks(&error, capability)
+    });
+    let repeats_refusal = error.contains(REFUSAL).then_some(CallLimit::Extension);
+    named.map(|(.., limit)| limit).or(repeats_refusal)
+}
 
-    // Unlike "elicitation", these words also occur in the errors of a tool's own work.
-    let is_about_client = mentions(&["client"]) && mentions(&["sampling", "roots"]);
-    if mentions(&["elicitation"]) {
-        Some(CallLimit::Input)
-    } else if is_about_client
-        || error
-            .trim_end_matches('.')
-            .ends_with(": sampling not supported")
-    {
-        Some(CallLimit::Extension)
-    } else {
-        None
-    }
+fn says_client_lacks(error: &str, capability: &str) -> bool {
+    // "form elicitation" and "listing roots" have a word before the name.
+    let starts_with_it = |rest: &str| {
+        let words = rest.split(|it: char| !it.is_alphanumeric());
+        words.take(4).any(|word| word == capability)
+    };
+    let follows = |phrase| error.split(phrase).skip(1).any(starts_with_it);
+
+    // A database can also lack sampling, but then the sentence goes on.
+    let ends_there = |rest: &str| {
+        let is_end = rest.chars().all(|it| !it.is_alphanumeric());
+        is_end || rest.starts_with(" by the client") || rest.starts_with(" by this client")
+    };
+    let precedes = |phrase| {
+        let phrase = format!("{capability} {phrase}");
+        error.split(&phrase).skip(1).any(ends_there)
+    };
+    CLIENT_LACKS.into_iter().any(follows)
+        || ["not supported", "is not supported"]
+            .into_iter()
+            .any(precedes)
 }
 
 impl Sequence {
@@ -62,9 +81,11 @@ impl Sequence {
         };
 
         // The server names the key of its question only to a client that declares elicitation.
+        let call = self.plan.calls.get(self.next_call);
         let can_learn_key = fault.reason == Reason::McpInputRequired
             && self.protocol.era == Era::Modern
-            && !self.protocol.declares_elicitation;
+            && !self.protocol.declares_elicitation
+            && call.is_some_and(|call| self.skips.may_repeat(call));
         if can_learn_key {
             self.protocol.declares_elicitation = true;
             self.release(now);
@@ -98,7 +119,7 @@ impl Sequence {
         } else if sizes.into_iter().any(|size| size.fault() == *fault) {
             Some(CallLimit::Size)
         } else if is_tools_error {
-            named_in(&fault.detail).or(self.refused_request)
+            self.refused_request.or_else(|| named_in(&fault.detail))
         } else {
             None
         }

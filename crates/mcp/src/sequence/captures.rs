@@ -30,9 +30,12 @@ impl Skips {
         }
     }
 
+    pub(super) fn may_repeat(&self, call: &ToolCall) -> bool {
+        !self.unrepeatable_tools.contains(&call.name)
+    }
+
     pub(super) fn contains(&self, call: &ToolCall) -> bool {
-        let is_unguarded =
-            self.lacks_guard && !call.cleanup && self.unrepeatable_tools.contains(&call.name);
+        let is_unguarded = self.lacks_guard && !call.cleanup && !self.may_repeat(call);
         let lacks_value = !self.uncaptured.is_empty()
             && !flow::names(&call.arguments).is_disjoint(&self.uncaptured);
         is_unguarded || lacks_value

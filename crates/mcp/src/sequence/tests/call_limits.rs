@@ -3,7 +3,7 @@
 use model::internal::CallLimit;
 
 use super::*;
-use crate::internal::{call_limit, unchecked_tools};
+use crate::internal::{Depth, PlanOptions, call_limit, unchecked_tools, with_depth};
 use crate::limits::MAX_BODY_BYTES;
 
 /// Runs a probe whose call gets `answer`, and whose other requests go to `server`.
@@ -64,6 +64,30 @@ fn names_the_answer_that_a_modern_tool_needs() {
 }
 
 #[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the start of the simulated clock"
+)]
+fn a_call_that_is_not_idempotent_is_not_repeated_to_learn_its_question() {
+    let options = PlanOptions {
+        unrepeatable_tools: vec!["echo".to_owned()],
+        ..PlanOptions::default()
+    };
+    let now = Instant::now();
+    let sequence = with_depth(call_plan(), Depth::Standard, &options, 1, now);
+    let required = json!({ "requiredCapabilities": { "elicitation": { "form": {} } } });
+    let server = |request: &Request| match name_of(request).as_str() {
+        "tools/call" => Action::Json(400, err(request, -32021, required.clone())),
+        _ => modern(request),
+    };
+
+    let run = run_sequence(sequence, now, server, |_, _, _| false);
+    assert_limit(&run, CallLimit::Input);
+    let calls = run.sent().into_iter().filter(|name| name == "tools/call");
+    assert_eq!(calls.count(), 1);
+}
+
+#[test]
 fn recognises_a_missing_extension_in_the_modern_era() {
     let tasks = json!({ "extensions": { "io.modelcontextprotocol/tasks": {} } });
     let required = json!({ "requiredCapabilities": tasks });
@@ -93,6 +117,21 @@ fn recognises_the_errors_of_legacy_sdks() {
             Some(CallLimit::Extension),
         ),
         ("Sampling not supported", Some(CallLimit::Extension)),
+        ("List roots not supported", Some(CallLimit::Extension)),
+        (
+            "Cannot send 'elicitation/create': this transport context has no back-channel",
+            Some(CallLimit::Input),
+        ),
+        (
+            "Error executing tool roots: this client is a monitor and does not support this method",
+            Some(CallLimit::Extension),
+        ),
+        (
+            "Tracing client: the sampling service is not available",
+            None,
+        ),
+        ("Internal error: elicitation store not available", None),
+        ("Sampling is not supported for views", None),
         ("The database does not support sampling", None),
         ("The elicitation store is down", None),
     ] {
@@ -143,6 +182,11 @@ fn an_oversized_result_fails_only_if_it_does_not_end() {
         calling(legacy, |request| body(JSON, large_result(request), false)),
         calling(legacy, |request| body(SSE, event(request, "\n"), false)),
         calling(legacy, |request| body(SSE, event(request, ""), true)),
+        calling(legacy, |request| {
+            let error =
+                large_result(request).replace(r#""result":{"#, r#""result":{"isError":true,"#);
+            body(JSON, error, true)
+        }),
         calling(legacy, |_| {
             body("text/html", "x".repeat(MAX_BODY_BYTES + 1), true)
         }),
