@@ -84,19 +84,12 @@ impl MonitorSpec {
         unset
     }
 
-    /// Unsets the timeouts that only repeat the defaults that the API has shown for `stored`.
-    ///
-    /// A response has both timeouts. A spec that has only one was written by hand, and is left alone.
+    /// Takes over which timeouts `stored` leaves unset, if both have the values that the API has shown
+    /// for it. Any other spec says what its author wants.
     pub fn keep_default_timeouts(&mut self, stored: &Self) {
-        if self.call_timeout.is_none() || self.total_timeout.is_none() {
-            return;
-        }
-        for timeout in Timeout::ALL {
-            if stored.timeout_setting(timeout).is_none()
-                && self.timeout_setting(timeout) == Some(stored.timeout(timeout))
-            {
-                self.set_timeout(timeout, None);
-            }
+        let is_as_shown = |timeout| self.timeout_setting(timeout) == Some(stored.timeout(timeout));
+        if Timeout::ALL.into_iter().all(is_as_shown) {
+            (self.call_timeout, self.total_timeout) = (stored.call_timeout, stored.total_timeout);
         }
     }
 
@@ -177,8 +170,12 @@ mod tests {
 
     #[test]
     fn a_written_timeout_stays_although_it_equals_the_default() {
-        let mut sent = spec(json!({ "calls": [{ "name": "search" }], "total_timeout": "30s" }));
-        sent.keep_default_timeouts(&spec(json!({})));
-        assert_eq!(seconds(&sent), [60, 30]);
+        for (call_timeout, expected) in [(Value::Null, [60, 30]), (json!("20s"), [20, 30])] {
+            let mut sent = spec(json!({
+                "calls": [{ "name": "search" }], "call_timeout": call_timeout, "total_timeout": "30s",
+            }));
+            sent.keep_default_timeouts(&spec(json!({})));
+            assert_eq!(seconds(&sent), expected);
+        }
     }
 }
