@@ -8,6 +8,23 @@ use super::{URL, User, get};
 const HOOK: &str = "http://127.0.0.1:9/hook";
 
 #[tokio::test]
+async fn edit_takes_the_answer_that_a_warning_suggests() {
+    let coordinator = Coordinator::start().await;
+    let user = User::logged_in(&coordinator).await;
+    let answer = r#"--answer 'confirm={"action":"accept"}'"#;
+    coordinator.put("plain", &json!({ "url": URL })).await;
+    let refused = user.run(&format!("monitor edit plain {answer}")).await;
+    refused.fails(2, "add --call");
+
+    let spec = json!({ "url": URL, "calls": [{ "name": "echo" }] });
+    coordinator.put("docs", &spec).await;
+    user.run(&format!("monitor edit docs {answer}")).await.ok();
+    let monitor = get(&coordinator, "monitors/docs").await;
+    let expected = json!({ "confirm": { "action": "accept" } });
+    assert_eq!(monitor["spec"]["calls"][0]["answers"], expected);
+}
+
+#[tokio::test]
 async fn add_takes_the_options_of_probe_and_apply_keeps_the_token() {
     let coordinator = Coordinator::start().await;
     let user = User::logged_in(&coordinator).await;

@@ -39,6 +39,7 @@ pub(crate) use args::parse_calls;
 pub(crate) use assertions::{Assertions, call_fields};
 pub(crate) use baseline::replace;
 pub(crate) use error::Error;
+pub(crate) use expectations::parse_answer;
 pub(crate) use options::OptionArgs;
 pub(crate) use progress::Progress;
 use session::Session;

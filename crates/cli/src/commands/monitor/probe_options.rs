@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::Error;
 use super::settings::set;
 use crate::commands::auth::flow::ClientOptions;
-use crate::commands::probe::{Assertions, OptionArgs, call_fields, parse_calls};
+use crate::commands::probe::{Assertions, OptionArgs, call_fields, parse_answer, parse_calls};
 use crate::monitor_file;
 
 #[derive(Debug, Default, PartialEq, Args)]
@@ -24,6 +24,10 @@ pub(super) struct ProbeOptions {
     /// Argument for a single --call. Repeatable
     #[arg(long, value_name = "NAME=VALUE", requires = "call")]
     arg: Vec<String>,
+    /// Response to send if a called tool asks for input: KEY={"action":"accept","content":{}}.
+    /// Repeatable
+    #[arg(long, value_name = "KEY=JSON", value_parser = parse_answer, hide_short_help = true)]
+    answer: Vec<(String, Value)>,
     /// Require this tool in the list. Repeatable
     #[arg(long, value_name = "NAME", help_heading = "Expectations")]
     expect_tool: Vec<String>,
@@ -151,7 +155,24 @@ impl ProbeOptions {
                 set(fields, &Vec::from_iter(path.split('.')), value)?;
             }
         }
+        self.add_answers(fields)?;
         self.add_assertions(fields)
+    }
+
+    /// Adds each `--answer` to all calls, which may be those that the monitor already has.
+    fn add_answers(&self, fields: &mut Value) -> Result<(), Error> {
+        for (key, answer) in &self.answer {
+            let calls = fields.get_mut("calls").and_then(Value::as_array_mut);
+            let calls = calls.filter(|calls| !calls.is_empty()).ok_or_else(|| {
+                Error::Usage("--answer: the monitor calls no tool; add --call".to_owned())
+            })?;
+            let mut answer = answer.clone();
+            monitor_file::escape(&mut answer);
+            for call in calls {
+                set(call, &["answers", key], answer.clone())?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes the options that describe an OAuth client, so that they apply to a login instead.

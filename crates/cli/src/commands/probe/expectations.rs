@@ -39,7 +39,7 @@ pub(crate) struct Expectations {
     flow: Option<PathBuf>,
     /// Response to send if a called tool asks for input: KEY={"action":"accept","content":{}}.
     /// Repeatable
-    #[arg(long, value_name = "KEY=JSON", value_parser = answer)]
+    #[arg(long, value_name = "KEY=JSON", value_parser = parse_answer)]
     answer: Vec<(String, serde_json::Value)>,
     /// Also GET this health endpoint, which must return a 2xx status
     #[arg(long, value_name = "URL", value_parser = redacted::<TargetUrl>())]
@@ -223,7 +223,7 @@ fn parse_keyword<T: std::str::FromStr<Err = model::closed::UnknownWord>>(
         .map_err(|error: model::closed::UnknownWord| error.to_string())
 }
 
-fn answer(text: &str) -> Result<(String, serde_json::Value), String> {
+pub(crate) fn parse_answer(text: &str) -> Result<(String, serde_json::Value), String> {
     let problem = "expected KEY=JSON, such as confirm={\"action\":\"accept\",\"content\":{}}";
     let (key, json) = text.split_once('=').ok_or(problem)?;
     let value = serde_json::from_str(json).map_err(|_| problem)?;
