@@ -30,4 +30,5 @@
     - role: parallax_verify
       parallax_verify_url: "{{ mcp_public_url }}"
       parallax_verify_monitor: docs
+      parallax_verify_monitor_url: "{{ mcp_public_url }}"
       parallax_verify_version: "{{ mcp_release }}"

@@ -27,6 +27,7 @@ jobs:
           url: https://mcp.example.com/mcp
           calls: search={"query":"ping"}
           monitor: docs
+          monitor-url: https://mcp.example.com/mcp
           gate: true
           args: --gate-for=5m
       - if: failure() && (steps.mcp.outputs.outcome == 'unhealthy' || steps.mcp.outputs.decision == 'rollback')

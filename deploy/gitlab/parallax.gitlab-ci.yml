@@ -10,6 +10,7 @@
 #       PARALLAX_API: https://mesh.example.com:8443
 #       PARALLAX_VERIFY_URL: https://mcp.example.com/mcp
 #       PARALLAX_VERIFY_MONITOR: docs
+#       PARALLAX_VERIFY_MONITOR_URL: https://mcp.example.com/mcp
 #
 # GitLab needs a shell in the job's image, so use parallax-ci and not parallax-cli.
 

@@ -77,6 +77,10 @@ END
   api_is 'deploys?limit=3' '[.deploys[] | .version + " " + .result]' \
     "[\"$tf-3 failed\",\"$tf-2 succeeded\",\"$tf-1 succeeded\"]"
 
+  step "$tf: the monitor follows a server that moves"
+  apply 0 "$healthy?moved" 2
+  api_is monitors/docs '[.spec.url]' "[\"$healthy?moved\"]"
+
   # No agent is enrolled, so the gate cannot decide.
   step "$tf: an inconclusive gate taints the resource, and the next apply starts another gate"
   for _ in 1 2; do

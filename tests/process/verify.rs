@@ -92,6 +92,37 @@ async fn keeps_the_settings_that_the_options_do_not_name() {
 }
 
 #[tokio::test]
+async fn only_monitor_url_moves_a_monitor() {
+    let (rig, idle) = (Rig::start(&[]).await, server().await);
+    let public = "https://mcp.example.com/mcp?api_key=k3y-0f-the-pub1ic-url";
+    rig.put(json!({ "url": public, "paused": true })).await;
+    let watched = async || rig.get("monitors/docs").await["spec"]["url"].take();
+
+    let kept = verify(&rig, &idle, "--version 1 --monitor-label tier=1", 0).await;
+    assert_eq!(effects(&kept), json!([true, "changed", "created"]));
+    let warnings = kept["warnings"].to_string();
+    for words in ["https://mcp.example.com/mcp", &idle.url(), "--monitor-url"] {
+        assert!(warnings.contains(words), "{warnings}");
+    }
+    assert!(!kept.to_string().contains("k3y-0f"), "{kept}");
+
+    let moving = format!("--monitor-set url={}", idle.url());
+    for args in ["--version 2 --gate", "--gate --dry-run", &moving] {
+        let refused = verify(&rig, &idle, args, 2).await;
+        assert_eq!(effects(&refused), json!([false, null, null]));
+        assert!(refused["message"].to_string().contains("--monitor-url"));
+    }
+    for args in ["--no-register", &format!("--monitor-url {public}")] {
+        let settled = verify(&rig, &idle, &format!("--gate --dry-run {args}"), 0).await;
+        assert_eq!(settled["changed"], false);
+    }
+    assert_eq!(watched().await, public);
+
+    verify(&rig, &idle, &format!("--monitor-url {}", idle.url()), 0).await;
+    assert_eq!(watched().await, idle.url());
+}
+
+#[tokio::test]
 async fn marks_a_monitor_from_a_file_without_changing_it() {
     let (folder, server) = (tempfile::tempdir().unwrap(), server().await);
     let file = json!({ "monitors": { "docs": { "url": server.url() } } });

@@ -24,6 +24,8 @@ inputs:
     description: Probe from the agents in these regions instead of from the runner. Commas separate the names.
   monitor:
     description: Name of the monitor to register after a pass. Without it, the action only probes and needs no coordinator.
+  monitor-url:
+    description: URL that the monitor is to watch. Without it, a new monitor watches `url`, and an existing one keeps its own.
   labels:
     description: Labels to set on the monitor, one per line, as NAME=VALUE.
   version:
@@ -97,6 +99,7 @@ runs:
         PARALLAX_VERIFY_EXPECT_SERVER_VERSION: ${{ inputs.expect-version }}
         PARALLAX_VERIFY_REGIONS: ${{ inputs.regions }}
         PARALLAX_VERIFY_MONITOR: ${{ inputs.monitor }}
+        PARALLAX_VERIFY_MONITOR_URL: ${{ inputs.monitor-url }}
         PARALLAX_VERIFY_MONITOR_LABEL: ${{ inputs.labels }}
         PARALLAX_VERIFY_VERSION: ${{ inputs.version }}
         PARALLAX_VERIFY_GATE: ${{ inputs.gate }}

@@ -2,7 +2,7 @@ image: example.com/docs-mcp
 tag: 1.5.0
 
 # Only `url` is required, and the other values show their defaults unless noted. `url`, `monitor`,
-# `version` and the arguments can be templates.
+# `monitorUrl`, `version` and the arguments can be templates.
 parallax:
   url: "http://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:8080/mcp"
   image: parallax-cli:0.11.0
@@ -16,6 +16,9 @@ parallax:
 
   # With a monitor, the post-upgrade hook also reports to the coordinator at `api`.
   monitor: ""
+  # The URL that the monitor is to watch, such as the public one. Without it, a new monitor watches
+  # `url`, and an existing one keeps its own. A gate needs it if the monitor does not watch `url`.
+  monitorUrl: ""
   api: ""
   # A Secret with an API key in `key`. It needs the scope `deploy`, and `write` for `register`.
   secret: parallax

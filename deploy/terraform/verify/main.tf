@@ -73,6 +73,7 @@ resource "terraform_data" "verify" {
     environment = merge(
       local.coordinator,
       local.gates_release ? { PARALLAX_VERIFY_DEPLOY_KEY = "terraform:${self.id}" } : {},
+      local.registers ? { PARALLAX_VERIFY_MONITOR_URL = var.url } : {},
       local.variables,
     )
   }

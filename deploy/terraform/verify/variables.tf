@@ -1,5 +1,5 @@
 variable "url" {
-  description = "URL of the MCP endpoint."
+  description = "URL of the MCP endpoint. A registered monitor follows it, unless `options` has another `monitor-url`."
   type        = string
   nullable    = false
 }

@@ -25,6 +25,7 @@ the deploy and optionally gates it. A failure fails the release.
 {{- if $values.monitor -}}
   {{- $version := tpl (toString $values.version) . | default .Chart.Version -}}
   {{- $args = list (print "--monitor=" (tpl $values.monitor .)) (print "--version=" $version) "--deploy-actor=helm" -}}
+  {{- if $values.monitorUrl }}{{ $args = append $args (print "--monitor-url=" $values.monitorUrl) }}{{ end -}}
   {{- if not $values.register }}{{ $args = append $args "--no-register" }}{{ end -}}
   {{- $args = append $args (ternary "--gate" "--best-effort" $values.gate) -}}
   {{- /*
@@ -59,7 +60,7 @@ spec:
 {{/* Returns the validated values with their defaults. */}}
 {{- define "parallax-hooks.values" -}}
 {{- $defaults := dict "url" "" "image" "parallax-cli:0.11.0" "imagePullSecrets" list "wait" "2m" "consecutive" 3
-  "args" list "env" list "monitor" "" "register" true "version" .Chart.AppVersion "gate" false "monitorArgs" list
+  "args" list "env" list "monitor" "" "monitorUrl" "" "register" true "version" .Chart.AppVersion "gate" false "monitorArgs" list
   "api" "" "secret" "parallax" "privateCa" false "deadlineSeconds" 1200 "podLabels" dict "podAnnotations" dict "podSpec" dict -}}
 {{- $values := deepCopy $defaults -}}
 {{- range $name, $value := .Values.parallax -}}

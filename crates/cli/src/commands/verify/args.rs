@@ -65,7 +65,7 @@ pub(crate) struct VerifyArgs {
     /// Register this monitor after the probe passes. Without this option, the command only probes
     #[arg(long, value_name = "NAME", help_heading = None)]
     pub(super) monitor: Option<MonitorId>,
-    /// URL that the agents probe [default: URL]
+    /// URL that the agents probe. Without it, an existing monitor keeps its own [default: URL]
     #[arg(long, value_name = "URL", requires = "monitor", help_heading = Settings::HEADING)]
     pub(super) monitor_url: Option<String>,
     /// Do not create or change the monitor. Only mark and gate the deploy

@@ -1,9 +1,10 @@
-//! Creates the monitor, or changes the fields of it that the options name.
+//! Creates the monitor, or changes the fields of it that the options name. The probed URL is no such
+//! option, because a pipeline often probes an idle pool or an internal address.
 
 use api_types::apply::ApplyRequest;
 use api_types::monitors::{ManagedBy, Monitor, PutChange};
 use http::StatusCode;
-use model::internal::UrlSecrets;
+use model::internal::{UrlSecrets, keep_url_secrets};
 use model::{MonitorId, MonitorSpec};
 use serde_json::{Value, json};
 
@@ -44,16 +45,24 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
         .map(|current| Definitions::for_editing().add(current));
     let before = before.transpose().map_err(Error::Conflict)?;
     let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
-    fields["url"] = url(args);
+    match current.as_ref().filter(|_| args.monitor_url.is_none()) {
+        Some(current) => registered.warnings.extend(compare_urls(args, current)?),
+        None => fields["url"] = url(args),
+    }
+    let chosen_url = fields["url"].clone();
     args.probe.options.apply(&mut fields);
     args.settings.0.apply(&mut fields).map_err(with_prefix)?;
+    if current.is_some() && fields["url"] != chosen_url {
+        let problem = "--monitor-set: only --monitor-url changes a monitor's URL";
+        return Err(Error::Usage(problem.to_owned()));
+    }
     let is_same = before.as_ref() == Some(&fields);
     if current.as_ref().is_some_and(is_managed_by_file) {
         registered.result = Effect::ManagedByFile;
         registered.warnings.extend((!is_same).then(|| {
             format!(
-                "monitor {id} is defined in a file, so the URL and the --monitor-… options were \
-                 not applied; change the file, or pass --no-register"
+                "monitor {id} is defined in a file, so the --monitor-… options were not \
+                 applied; change the file, or pass --no-register"
             )
         }));
         return Ok(registered);
@@ -92,6 +101,38 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     let warnings = warnings.map(|warning| secrets.hide(&warning).unwrap_or(warning));
     registered.warnings.extend(warnings);
     Ok(registered)
+}
+
+/// Returns a warning if the monitor watches another URL than the probed one. Fails instead if a gate is
+/// to follow, because the gate uses the monitor's probes.
+fn compare_urls(args: &VerifyArgs, monitor: &Monitor) -> Result<Option<String>, Error> {
+    let (Some(stored), Ok(probed)) = (monitor.definition(), args.probe.target()) else {
+        return Ok(None);
+    };
+    let (mut watched, mut probed) = (
+        MonitorSpec::new(stored.url.clone()),
+        MonitorSpec::new(probed),
+    );
+    // The API key may not see a secret in the monitor's URL, and then the rest decides.
+    let is_comparable = keep_url_secrets(&monitor.id, &mut watched, Some(&probed)).is_ok();
+    if is_comparable && watched.url == probed.url {
+        return Ok(None);
+    }
+
+    for spec in [&mut watched, &mut probed] {
+        UrlSecrets::of_probe(spec).hide_in_url(&mut spec.url);
+    }
+    let (id, watched, probed) = (&monitor.id, watched.url, probed.url);
+    let difference = format!("monitor {id} watches {watched}, but the probe went to {probed}");
+    if args.gate {
+        return Err(Error::Usage(format!(
+            "--gate: {difference}, so the gate might judge another server; pass --monitor-url with \
+             the URL that the monitor is to watch, or --no-register to gate it as it is"
+        )));
+    }
+    Ok(Some(format!(
+        "{difference}; it keeps its URL. If the server has moved, pass --monitor-url"
+    )))
 }
 
 /// Corrects the option in an error, because `--header` is also an option of the probe.

@@ -6,6 +6,9 @@ parallax_verify_wait: 2m
 parallax_verify_consecutive: 3
 # Name of the monitor to register after a pass. If empty, the role only probes and needs no coordinator.
 parallax_verify_monitor: ""
+# URL that the monitor is to watch. If empty, a new monitor watches the probed URL, and an existing one
+# keeps its own.
+parallax_verify_monitor_url: ""
 # Labels to set on the monitor.
 parallax_verify_labels: {}
 # The version for the deploy marker. If empty, no deploy is marked.

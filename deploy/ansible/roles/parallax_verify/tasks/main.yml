@@ -10,6 +10,7 @@
       wait: "{{ parallax_verify_wait }}"
       consecutive: "{{ parallax_verify_consecutive }}"
       monitor: "{{ parallax_verify_monitor }}"
+      monitor-url: "{{ parallax_verify_monitor_url if parallax_verify_monitor else '' }}"
       monitor-label: "{{ parallax_verify_labels.items() | map('join', '=') | list if parallax_verify_monitor else [] }}"
       version: "{{ parallax_verify_version if parallax_verify_monitor else '' }}"
       gate: "{{ parallax_verify_gate | bool }}"
