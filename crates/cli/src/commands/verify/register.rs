@@ -45,8 +45,9 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
         .map(|current| Definitions::for_editing().add(current));
     let before = before.transpose().map_err(Error::Conflict)?;
     let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
-    match current.as_ref().filter(|_| args.monitor_url.is_none()) {
-        Some(current) => registered.warnings.extend(compare_urls(args, current)?),
+    let kept = current.as_ref().filter(|_| args.monitor_url.is_none());
+    match kept.map_or(Ok(None), |monitor| compare_urls(args, monitor))? {
+        Some(difference) => registered.warnings.push(difference),
         None => fields["url"] = url(args),
     }
     let chosen_url = fields["url"].clone();
@@ -113,7 +114,7 @@ fn compare_urls(args: &VerifyArgs, monitor: &Monitor) -> Result<Option<String>, 
         MonitorSpec::new(stored.url.clone()),
         MonitorSpec::new(probed),
     );
-    // The API key may not see a secret in the monitor's URL, and then the rest decides.
+    // A key without `write` cannot see a secret in the URL. The coordinator then refuses another one.
     let is_comparable = keep_url_secrets(&monitor.id, &mut watched, Some(&probed)).is_ok();
     if is_comparable && watched.url == probed.url {
         return Ok(None);
