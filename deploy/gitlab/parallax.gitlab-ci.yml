@@ -17,8 +17,6 @@
 # Probes without a coordinator, or uses the key in the masked variable PARALLAX_API_KEY.
 .parallax-verify:
   image: $PARALLAX_IMAGE
-  variables:
-    PARALLAX_VERIFY_CONSECUTIVE: "3"
   script:
     - |
       if [ -n "${PARALLAX_VERIFY_MONITOR:-}" ]; then

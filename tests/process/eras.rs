@@ -120,7 +120,14 @@ async fn verify_fails_only_for_a_server_error_in_an_offered_era() {
         let server = Server::start(Options::new(Dialect::Dual)).await.unwrap();
         server.script(|it| *it = serde_json::from_value(script.clone()).unwrap());
         let output = support::process::command("parallax")
-            .args([command, &server.url(), "--wait", "1s"])
+            .args([
+                command,
+                &server.url(),
+                "--wait",
+                "1s",
+                "--interval",
+                "200ms",
+            ])
             .output();
         let output = output.unwrap();
         assert_eq!(output.status.code(), Some(expected), "{script} {output:?}");

@@ -25,6 +25,7 @@ async fn verify(rig: &Rig, server: &Server, args: &str, code: i32) -> Value {
         ("PARALLAX_VERIFY_URL", server.url()),
         ("PARALLAX_VERIFY_MONITOR", "docs".to_owned()),
         ("PARALLAX_VERIFY_OUTPUT", "json".to_owned()),
+        ("PARALLAX_VERIFY_INTERVAL", "20ms".to_owned()),
         ("PARALLAX_VERIFY_WAIT", "1s".to_owned()),
     ]);
     let stdout = parallax(&variables, &format!("verify {args}"), code).await;
@@ -200,4 +201,43 @@ async fn egress_list_survives_a_restart_and_omits_revoked_agents() {
     );
     list("agents revoke b").await;
     assert_eq!(list("agents egress --private").await, "127.0.0.1/32\n");
+}
+
+#[tokio::test]
+async fn seven_probes_call_only_marked_tools_every_time() {
+    for (hint, expected) in [
+        ("readOnlyHint", 7),
+        ("idempotentHint", 7),
+        ("openWorldHint", 3),
+    ] {
+        let server = server().await;
+        let schema = json!({ "type": "object" });
+        let tool = json!({ "name": "echo", "inputSchema": schema, "annotations": { hint: true } });
+        server.script(|script| script.tools = Some(vec![tool]));
+
+        let url = server.url();
+        let args = format!("verify {url} --call echo --arg text=hi --interval 1ms -o json");
+        let document: Value = serde_json::from_str(&parallax(&[], &args, 0).await).unwrap();
+        assert_eq!(document["probe"]["wait"]["attempts"], 7);
+        assert_eq!(server.log().methods()["tools/call"], expected, "{hint}");
+        let steps = document["probe"]["steps"].to_string();
+        assert!(steps.contains("tools_call"), "{steps}");
+    }
+}
+
+#[tokio::test]
+async fn a_used_up_quota_is_not_probed_before_its_reset() {
+    for (remaining, code, attempts) in [("1000", 0, 7), ("0", 6, 1)] {
+        let server = server().await;
+        let headers = [
+            ("ratelimit-remaining", remaining),
+            ("ratelimit-reset", "3600"),
+        ];
+        let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        server.script(|script| script.headers = headers.into());
+
+        let args = format!("verify {} --interval 1ms -o json", server.url());
+        let document: Value = serde_json::from_str(&parallax(&[], &args, code).await).unwrap();
+        assert_eq!(document["probe"]["wait"]["attempts"], attempts);
+    }
 }

@@ -12,7 +12,7 @@ mod wait;
 use model::{Outcome, Report};
 
 pub(crate) use load::{Latency, LoadSummary, Threshold, ThresholdName};
-pub(crate) use observation::Observation;
+pub(crate) use observation::{Observation, quota_pause};
 pub(crate) use repeat::{RepeatSummary, StepTimes, ValueCount};
 pub(crate) use tools::{ListedTool, Shown, ShownResult, ToolDetails};
 pub(crate) use wait::{Change, End, WaitSummary};

@@ -12,8 +12,7 @@ inputs:
     description: How long to wait until the server is healthy.
     default: 2m
   consecutive:
-    description: Number of healthy probes in a row that count as a pass.
-    default: "3"
+    description: Number of healthy probes in a row that count as a pass. The default is 7.
   calls:
     description: Tools to call, one per line, as NAME or NAME={"json":"arguments"}.
   headers:

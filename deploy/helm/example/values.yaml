@@ -7,9 +7,9 @@ parallax:
   url: "http://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:8080/mcp"
   image: parallax-cli:0.11.0
   imagePullSecrets: []
-  # The probe is repeated for up to `wait`, until it passes `consecutive` times in a row.
+  # The probe is repeated for up to `wait`, until it passes `consecutive` times in a row, or seven times.
   wait: 2m
-  consecutive: 3
+  consecutive: ""
   # More options of `parallax probe`, such as --expect-tool=search, and variables for them.
   args: []
   env: []

@@ -29,9 +29,9 @@ variable "wait" {
 }
 
 variable "consecutive" {
-  description = "Number of healthy probes in a row that count as a pass."
+  description = "Number of healthy probes in a row that count as a pass. If null, seven do."
   type        = number
-  default     = 3
+  default     = null
 }
 
 variable "calls" {

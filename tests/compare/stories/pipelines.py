@@ -1,4 +1,7 @@
-"""A pipeline verifies another URL than the one that its monitor watches."""
+"""A pipeline runs `verify` without options that make it safe."""
+
+import threading
+import time
 
 from agents import OTHER_TWO, TWO
 from mocks.web import CA_FILE
@@ -36,7 +39,35 @@ def server_moves(scene: Scene) -> Faults:
     yield from expect_page_for(scene, "other")
 
 
+def verify_alone(scene: Scene) -> int:
+    done = scene.mesh.try_cli("verify", scene.host.urls["mcp"], "--ca-file", CA_FILE, "--wait", "30s")
+    scene.exit_statuses.append(done.returncode)
+    return done.returncode
+
+
+def is_flaky(scene: Scene) -> Faults:
+    def flap() -> None:
+        for _ in range(8):
+            time.sleep(5)
+            scene.fail()
+            time.sleep(3)
+            scene.repair()
+
+    scene.at(10)
+    threading.Thread(target=flap, daemon=True).start()
+    yield from expect_status(verify_alone(scene), 1)
+
+
+def starts_late(scene: Scene) -> Faults:
+    scene.at(10)
+    scene.fail()
+    threading.Timer(25, scene.repair).start()
+    yield from expect_status(verify_alone(scene), 0)
+
+
 STORIES = [
+    Story("flaky-release", "A release fails for 3 s of every 8. `verify` exits with 1.", is_flaky),
+    Story("late-release", "A release starts to work just before `--wait` ends. `verify` exits with 0.", starts_late),
     Story(
         "idle-pool",
         "`verify` probes the idle pool. The monitor stays on the public URL, and pages when that fails.",

@@ -256,7 +256,9 @@ async fn no_format_of_probe_or_verify_shows_it() {
     lines.push(format!("probe {failing} --regions eu -o json"));
     for format in ["human", "json", "junit", "github"] {
         let url = format!("{healthy}&format={format}");
-        lines.push(format!("verify {url} {call} --monitor docs -o {format}"));
+        lines.push(format!(
+            "verify {url} {call} --consecutive 1 --monitor docs -o {format}"
+        ));
     }
     for line in lines {
         let output = cli.run(&line).await;
@@ -289,7 +291,7 @@ async fn a_deploy_key_verifies_a_preview_whose_url_has_its_commit() {
     let commit = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b";
     let verify = |build: &str| {
         let url = format!("{}?build={build}", server.url());
-        format!("verify {url} --monitor docs --version {commit} --wait 1s")
+        format!("verify {url} --monitor docs --version {commit} --wait 1s --consecutive 1")
     };
     let admin = coordinator.cli();
     admin.run(&verify(commit)).await.assert_status(0);

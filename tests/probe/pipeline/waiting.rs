@@ -85,15 +85,13 @@ async fn last_result_decides_when_wait_times_out() {
     assert_eq!(output.status.code(), Some(4), "{output:?}");
     assert_eq!(json(&output)["outcome"]["reason"], "forbidden");
     assert_eq!(json(&output)["wait"]["end"], "time_up");
-    // Fewer consecutive healthy probes than requested is not a success.
+    // A run that has begun may finish after the deadline.
     server.script(|script| script.status = None);
     let url = server.url();
-    let args = [&["probe", &url, "--consecutive=1000"], &wait[..]].concat();
+    let args = [&["probe", &url, "--consecutive=10"], &wait[..]].concat();
     let output = run(&args).await;
-    assert_eq!(output.status.code(), Some(6), "{output:?}");
-    let document = json(&output);
-    assert_eq!(document["outcome"]["kind"], "ok");
-    assert_eq!(document["wait"]["end"], "time_up");
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert_eq!(json(&output)["wait"]["streak"], 10);
 }
 
 /// Sends the signal between probes, and during a probe that has an open session.

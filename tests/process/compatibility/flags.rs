@@ -89,6 +89,7 @@ fn released_commands_and_flags_remain() {
     }
     // The changelog has the upgrade step for each of these.
     released.remove("parallax-coordinator --durability has default process");
+    released.remove("parallax verify --consecutive has default 1");
     released.retain(|fact| !fact.ends_with("--call-timeout has default the step timeout"));
     // These flags work as before, and also accept a value after `=`.
     for flag in ["--fail-on-error-result", "--login-check"] {

@@ -9,6 +9,7 @@ mod error;
 mod expectations;
 mod headers;
 mod load;
+mod marked_calls;
 mod network;
 mod options;
 mod progress;
@@ -28,6 +29,7 @@ use std::sync::Arc;
 use dial::Dialer;
 use model::internal::Usage;
 use model::internal::{UrlSecrets, is_old_revision};
+use model::monitor::CallSpec;
 use model::{CheckId, Era, Period, Report, Revision};
 use parking_lot::Mutex;
 use probe::internal::{Extras, Surveyed, Template, run as run_probe};
@@ -48,7 +50,7 @@ pub(crate) use spec::{Trial, try_monitor};
 
 use crate::human::Circumstances;
 use crate::output::{self, Document, Format, Probed, ReportFile, Run};
-use crate::results::{Shown, ToolDetails};
+use crate::results::{Shown, ToolDetails, quota_pause};
 use crate::style::{self, Canvas};
 use crate::{exit, proxy};
 
@@ -166,6 +168,9 @@ pub(crate) struct Prober {
     baseline: Arc<Mutex<baseline::Baseline>>,
     /// What an earlier probe negotiated.
     era: Arc<Mutex<Option<mcp::EraRecord>>>,
+    calls: Vec<CallSpec>,
+    /// Which of the calls are safe to repeat, according to the latest whole tool list.
+    repeatable: Arc<Mutex<Vec<bool>>>,
     extras: Extras,
     shown: Shown,
     secrets: UrlSecrets,
@@ -231,6 +236,8 @@ impl Prober {
             job,
             baseline: Arc::new(Mutex::new(baseline)),
             era: Arc::default(),
+            calls: definition.calls.clone(),
+            repeatable: Arc::default(),
             extras: template.extras,
             shown,
             secrets: UrlSecrets::of_probe(&definition),
@@ -251,6 +258,9 @@ impl Prober {
         let tools = ToolDetails::new(&survey, &readings.results, self.shown);
         let known = survey.era;
         self.remember_era(known);
+        if let Some(repeatable) = marked_calls::repeatable(&self.calls, survey.listing.as_ref()) {
+            *self.repeatable.lock() = repeatable;
+        }
 
         let has_unchecked_widgets =
             !self.checks_widgets && widgets::are_named(survey.listing.as_ref());
@@ -280,10 +290,20 @@ impl Prober {
         let mut document = Document::new(report);
         document.tools = tools;
         document.widgets = widgets;
+        document.quota_pause = quota_pause(&readings.quota);
         document.has_unchecked_widgets = has_unchecked_widgets;
         document.circumstances.redirect =
             secrets::hide_in_redirect(readings.redirect, &self.secrets);
         document
+    }
+
+    /// Returns a prober without the calls that are not safe to repeat, if there are any.
+    fn without_unmarked_calls(&self) -> Option<Self> {
+        let (mut prober, repeatable) = (self.clone(), self.repeatable.lock());
+        let mut repeatable = repeatable.iter();
+        let calls = &mut prober.job.plan.calls;
+        calls.retain(|_| repeatable.next() == Some(&true));
+        (calls.len() < self.job.plan.calls.len()).then_some(prober)
     }
 
     /// Runs one probe in one era, as a client does.

@@ -1,5 +1,7 @@
 //! The result of a run: one report, plus a summary if there was a series of probes.
 
+use std::time::Duration;
+
 use model::client::ClientReport;
 use model::internal::{ToolReview, WidgetReport};
 use model::{Outcome, Report};
@@ -14,8 +16,8 @@ use crate::results::{End, LoadSummary, RepeatSummary, ToolDetails, WaitSummary};
 /// probes ran. Within a `schema_version`, fields are only added.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub(crate) struct Document {
-    /// The report that determines the exit status: the last probe of `--wait`, the last unhealthy
-    /// probe of `--repeat`, or the initial probe of `--for`.
+    /// The report that determines the exit status: the last probe of `--wait` (after a pass, the last
+    /// that made every call), the last unhealthy probe of `--repeat`, or the initial probe of `--for`.
     #[serde(flatten)]
     pub(crate) report: Report,
     /// Whether each family of clients would work with the server, according to that report.
@@ -34,6 +36,9 @@ pub(crate) struct Document {
     pub(crate) has_unchecked_widgets: bool,
     #[serde(skip)]
     pub(crate) circumstances: Circumstances,
+    /// How long the server's quota needs until it allows another probe.
+    #[serde(skip)]
+    pub(crate) quota_pause: Option<Duration>,
     /// Summary of `--wait`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<WaitSummary>,
@@ -55,6 +60,7 @@ impl Document {
             tools: ToolDetails::default(),
             widgets: None,
             has_unchecked_widgets: false,
+            quota_pause: None,
             circumstances: Circumstances::default(),
             wait: None,
             repeat: None,

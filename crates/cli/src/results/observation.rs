@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mcp::internal::QuotaLog;
 use model::report::StepReport;
 use model::{Outcome, Reason, Report, Step};
 
@@ -15,6 +16,8 @@ pub(crate) struct Observation {
     /// The outcome, or the failure reason and step.
     pub(crate) result: String,
     pub(crate) is_healthy: bool,
+    /// Whether a rate limit or the mesh kept the probe from judging the server.
+    pub(crate) is_postponed: bool,
     /// Whether a signal interrupted the probe.
     pub(crate) is_interrupted: bool,
     /// Whether the result may improve as a deployment progresses.
@@ -31,6 +34,7 @@ impl Observation {
         Self {
             result: super::outcome_label(report),
             is_healthy,
+            is_postponed: report.outcome.reason() == Some(Reason::RateLimited),
             is_interrupted: report.outcome.reason() == Some(Reason::Cancelled),
             is_recoverable: is_recoverable(report),
             retry_after: retry_after.map(|retry_after| {
@@ -42,6 +46,18 @@ impl Observation {
             }),
         }
     }
+}
+
+/// Returns how long to wait until the server's quota allows another probe like this one.
+pub(crate) fn quota_pause(log: &QuotaLog) -> Option<Duration> {
+    // The check of the other era takes about as many requests again.
+    let counted = if log.counts_only_failures() {
+        0
+    } else {
+        2 * log.responses()
+    };
+    let (quota, needed) = (log.latest?, counted.max(1));
+    (quota.remaining < needed).then(|| Duration::from_secs(quota.reset_seconds.into()))
 }
 
 /// Returns `true` if an ongoing deployment may fix the failure. Doubtful cases count as

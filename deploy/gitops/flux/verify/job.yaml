@@ -21,7 +21,6 @@ spec:
           args:
             - verify
             - http://docs.docs.svc:8080/mcp
-            - --consecutive=3
             - --monitor=docs
             # monitors.yaml defines the monitor and its gate's rules.
             - --no-register

@@ -59,7 +59,7 @@ spec:
 
 {{/* Returns the validated values with their defaults. */}}
 {{- define "parallax-hooks.values" -}}
-{{- $defaults := dict "url" "" "image" "parallax-cli:0.11.0" "imagePullSecrets" list "wait" "2m" "consecutive" 3
+{{- $defaults := dict "url" "" "image" "parallax-cli:0.11.0" "imagePullSecrets" list "wait" "2m" "consecutive" ""
   "args" list "env" list "monitor" "" "monitorUrl" "" "register" true "version" .Chart.AppVersion "gate" false "monitorArgs" list
   "api" "" "secret" "parallax" "privateCa" false "deadlineSeconds" 1200 "podLabels" dict "podAnnotations" dict "podSpec" dict -}}
 {{- $values := deepCopy $defaults -}}
@@ -129,7 +129,9 @@ containers:
       - verify
       - {{ tpl $values.url $ | quote }}
       - --wait={{ $values.wait }}
-      - --consecutive={{ int $values.consecutive }}
+      {{- with $values.consecutive }}
+      - --consecutive={{ int . }}
+      {{- end }}
       {{- range concat $values.args (index . 1) }}
       - {{ tpl (toString .) $ | quote }}
       {{- end }}

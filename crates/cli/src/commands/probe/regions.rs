@@ -164,7 +164,12 @@ impl Session<'_> {
             .map_or(wait::INTERVAL, model::Period::duration);
         let mut tally = wait::Tally::new(limit, pause, args.consecutive);
         let mut last = None;
+        let calls = self.request.body.spec.get("calls").cloned();
         let end = loop {
+            // The agents' reports do not say which tools the server marks as safe to repeat.
+            let calls = calls.clone().filter(|_| tally.is_next_complete());
+            let calls = calls.unwrap_or_else(|| serde_json::json!([]));
+            self.request.body.spec.insert("calls".to_owned(), calls);
             let evaluated = match self.probe_with_retries(&tally, start).await {
                 Ok(Some(evaluated)) => evaluated,
                 Ok(None) => break End::Interrupted,

@@ -11,7 +11,7 @@ use super::progress::Progress;
 use super::wait::{self, Next, WaitArgs};
 use super::{Error, Prober, load, repeat};
 use crate::output::{self, Document};
-use crate::results::{End, outcome_label};
+use crate::results::{End, Observation, outcome_label};
 use crate::{exit, style};
 
 /// State shared by the probes of a series.
@@ -36,11 +36,17 @@ impl Session {
             .interval
             .map_or(wait::INTERVAL, model::Period::duration);
         let mut tally = wait::Tally::new(limit, pause, args.consecutive);
+        let mut last_complete = None;
         loop {
-            let mut document = self.prober.once(&self.cancel).await;
+            let reduced = self.prober.without_unmarked_calls();
+            let reduced = reduced.filter(|_| !tally.is_next_complete());
+            let prober = reduced.as_ref().unwrap_or(&self.prober);
+            let mut document = prober.once(&self.cancel).await;
             let report = &document.report;
             let code = self.prober.exit_code(report);
-            let mut next = tally.add_report(report, code == exit::HEALTHY, start.elapsed());
+            let mut observation = Observation::from_report(report, code == exit::HEALTHY);
+            observation.retry_after = observation.retry_after.or(document.quota_pause);
+            let mut next = tally.observe(observation, start.elapsed());
             let summary = &tally.summary;
             let seconds = start.elapsed().as_secs();
             let detail = format!(
@@ -58,8 +64,13 @@ impl Session {
                 }
             }
             let Next::Stop(end) = next else {
+                last_complete = reduced.map_or(Some(document), |_| last_complete);
                 continue;
             };
+            // The report of a pass shows every call. A stream has already shown that one.
+            if end == End::Healthy && reduced.is_some() && !self.streams {
+                document = last_complete.unwrap_or(document);
+            }
             let mut summary = tally.summary;
             summary.end = end;
             summary.elapsed_us = wait::micros(start.elapsed());

@@ -4,12 +4,17 @@
 use std::time::Duration;
 
 use clap::Args;
-use model::{Period, Report};
+use model::Period;
 
 use crate::results::{Change, End, Observation, WaitSummary};
 
 /// Maximum number of result changes that are recorded. More than this means the server is flapping.
 const MAX_CHANGES: usize = 100;
+/// The healthy results in a row that a server needs once it has failed after a success. One that fails
+/// half of its probes has such a run once in a million tries.
+const AFTER_RELAPSE: u32 = 20;
+/// The probes at the start of a run that call every tool. Later ones call only those that are safe to repeat.
+const COMPLETE_PROBES: u32 = 3;
 /// Default pause between the end of one probe and the start of the next.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -24,7 +29,8 @@ pub(crate) struct WaitArgs {
     /// Pause between probes [default: 2s with --wait, none with --repeat]
     #[arg(long, value_name = "TIME")]
     pub(crate) interval: Option<Period>,
-    /// Number of consecutive healthy results required
+    /// Number of consecutive healthy results required. It becomes at least 20 if a failure follows a
+    /// success
     #[arg(long, value_name = "N", default_value = "1", requires = "wait",
         value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) consecutive: u32,
@@ -42,6 +48,8 @@ pub(super) enum Next {
 pub(super) struct Tally {
     limit: Duration,
     interval: Duration,
+    /// When the latest healthy result of the current run arrived.
+    healthy_at: Option<Duration>,
     pub(super) summary: WaitSummary,
 }
 
@@ -50,6 +58,7 @@ impl Tally {
         Self {
             limit,
             interval,
+            healthy_at: None,
             summary: WaitSummary {
                 end: End::TimeUp,
                 attempts: 0,
@@ -61,26 +70,23 @@ impl Tally {
         }
     }
 
-    /// Records a probe that ended `elapsed` after the wait started, and decides what to do next.
-    pub(super) fn add_report(
-        &mut self,
-        report: &Report,
-        is_healthy: bool,
-        elapsed: Duration,
-    ) -> Next {
-        self.observe(Observation::from_report(report, is_healthy), elapsed)
+    /// Returns whether the next probe calls every tool.
+    pub(super) const fn is_next_complete(&self) -> bool {
+        self.summary.streak < COMPLETE_PROBES
     }
 
-    /// Records a local or regional result, and decides what to do next.
+    /// Records a result that arrived `elapsed` after the wait started, and decides what to do next.
     pub(super) fn observe(&mut self, observation: Observation, elapsed: Duration) -> Next {
         let summary = &mut self.summary;
         summary.attempts += 1;
         summary.elapsed_us = micros(elapsed);
-        summary.streak = if observation.is_healthy {
-            summary.streak + 1
-        } else {
-            0
-        };
+        if observation.is_healthy {
+            summary.streak += 1;
+            self.healthy_at = Some(elapsed);
+        } else if !observation.is_postponed && self.healthy_at.take().is_some() {
+            summary.streak = 0;
+            summary.consecutive = summary.consecutive.max(AFTER_RELAPSE);
+        }
         let next = self.next(&observation, elapsed);
         let summary = &mut self.summary;
         let result = observation.result;
@@ -115,10 +121,12 @@ impl Tally {
     }
 
     /// Returns the pause before the next probe, which is at least `retry_after`. Stops if the pause
-    /// would pass the time limit.
+    /// would pass the time limit. A run that has begun may finish, unless it stalls for that long.
     pub(super) fn pause(&self, retry_after: Option<Duration>, elapsed: Duration) -> Next {
         let pause = retry_after.unwrap_or_default().max(self.interval);
-        if elapsed.saturating_add(pause) > self.limit {
+        let after_success = |at: Duration| at.saturating_add(self.limit.max(self.interval));
+        let deadline = self.healthy_at.map_or(self.limit, after_success);
+        if elapsed.saturating_add(pause) > deadline {
             return Next::Stop(End::TimeUp);
         }
         Next::Pause(pause)

@@ -40,7 +40,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
 #[command(
     disable_version_flag = true,
     mut_arg("wait", |arg| arg.default_value("2m")),
-    mut_arg("consecutive", |arg| arg.requires(Resettable::Reset)),
+    mut_arg("consecutive", |arg| arg.requires(Resettable::Reset).default_value("7")),
     mut_arg("list_tools", |arg| arg.hide(true)),
     mut_arg("show_result", |arg| arg.hide(true)),
     mut_arg("output", |arg| arg
@@ -49,7 +49,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
         .help("Output format: human, json, junit or github")),
     after_help = "\
 Examples:
-  parallax verify https://mcp.example.com/mcp --consecutive 3
+  parallax verify https://mcp.example.com/mcp --call search
   parallax verify https://mcp.example.com/mcp --monitor docs --version 1.5.0
   parallax verify https://mcp.example.com/mcp --monitor docs --version 1.5.0 --gate --gate-for 10m
 

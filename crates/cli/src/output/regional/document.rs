@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
 use model::report::SCHEMA_VERSION;
+use model::{Reason, Report};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -222,7 +223,13 @@ impl Evaluator {
         let mut pauses: Vec<Option<Duration>> = pauses.into_values().collect();
         pauses.sort_unstable();
         let last = needed.min(pauses.len()).checked_sub(1);
+        let is_faulty = |report: &Report| {
+            exit::for_outcome(&report.outcome, self.fail_on_degraded) != exit::HEALTHY
+                && report.outcome.reason() != Some(Reason::RateLimited)
+        };
+        let mut reports = regional.probe.results.iter().flat_map(|it| &it.report);
         Observation {
+            is_postponed: !reports.any(is_faulty),
             result: model::text::line(&labels.join(", "), 300),
             is_healthy,
             is_interrupted: false,

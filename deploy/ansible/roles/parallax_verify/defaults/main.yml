@@ -2,8 +2,9 @@
 # URL of the MCP endpoint. Required.
 parallax_verify_url: ""
 # How long to wait until the server is healthy, and how many healthy probes in a row count as a pass.
+# If that is empty, seven do.
 parallax_verify_wait: 2m
-parallax_verify_consecutive: 3
+parallax_verify_consecutive: ""
 # Name of the monitor to register after a pass. If empty, the role only probes and needs no coordinator.
 parallax_verify_monitor: ""
 # URL that the monitor is to watch. If empty, a new monitor watches the probed URL, and an existing one

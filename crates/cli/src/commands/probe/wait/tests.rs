@@ -1,6 +1,6 @@
 use super::*;
 use crate::sample;
-use model::{Failure, Outcome, Phase, Reason, Step};
+use model::{Failure, Outcome, Phase, Reason, Report, Step};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -17,6 +17,70 @@ fn failed(reason: Reason, status: Option<u16>) -> Report {
     report
 }
 
+impl Tally {
+    fn add_report(&mut self, report: &Report, is_healthy: bool, elapsed: Duration) -> Next {
+        self.observe(Observation::from_report(report, is_healthy), elapsed)
+    }
+}
+
+/// Runs a default `verify`, whose probes take 100 ms. `is_healthy` gets the number of each.
+fn verify(mut is_healthy: impl FnMut(u32) -> bool) -> WaitSummary {
+    let (good, bad) = (sample::healthy(), failed(Reason::Server5xx, Some(500)));
+    let (mut tally, mut elapsed) = (tally(120, 7), Duration::ZERO);
+    loop {
+        let is_healthy = is_healthy(tally.summary.attempts);
+        elapsed += SECOND / 10;
+        match tally.add_report(if is_healthy { &good } else { &bad }, is_healthy, elapsed) {
+            Next::Pause(pause) => elapsed += pause,
+            Next::Stop(_) => return tally.summary,
+        }
+    }
+}
+
+#[test]
+fn a_server_that_fails_half_of_its_probes_rarely_passes() {
+    let is_passed = |seed: &u64| {
+        let mut random = fastrand::Rng::with_seed(*seed);
+        verify(|_| random.bool()).end == End::Healthy
+    };
+    let passed = (0..200).filter(is_passed).count();
+    assert!(passed < 10, "{passed}");
+}
+
+#[test]
+fn a_late_start_costs_nothing_and_a_run_may_finish_after_the_deadline() {
+    // The last probe that starts within two minutes has the number 57.
+    for first in 0..=57 {
+        let summary = verify(|number| number >= first);
+        assert_eq!((summary.end, summary.attempts), (End::Healthy, first + 7));
+    }
+    assert_eq!(verify(|number| number >= 58).end, End::TimeUp);
+}
+
+#[test]
+fn one_failure_during_a_rollout_asks_for_twenty_successes() {
+    for failing in 1..7 {
+        let summary = verify(|number| number != failing);
+        assert_eq!((summary.end, summary.streak), (End::Healthy, 20));
+    }
+}
+
+#[test]
+fn a_rate_limit_pauses_a_run_for_at_most_the_time_limit() {
+    let (good, mut limited) = (sample::healthy(), failed(Reason::RateLimited, Some(429)));
+    limited.retry_after_seconds = Some(40);
+    let mut tally = tally(60, 3);
+    tally.add_report(&good, true, 50 * SECOND);
+    let paused = tally.add_report(&limited, false, 52 * SECOND);
+    assert_eq!(paused, Next::Pause(40 * SECOND));
+    tally.add_report(&good, true, 92 * SECOND);
+    assert_eq!((tally.summary.streak, tally.summary.consecutive), (2, 3));
+
+    tally.add_report(&limited, false, 94 * SECOND);
+    let stalled = tally.add_report(&limited, false, 134 * SECOND);
+    assert_eq!(stalled, Next::Stop(End::TimeUp));
+}
+
 fn tally(limit: u64, consecutive: u32) -> Tally {
     Tally::new(Duration::from_secs(limit), 2 * SECOND, consecutive)
 }
@@ -27,7 +91,7 @@ fn ends_after_enough_consecutive_healthy_results() {
     let (good, bad) = (sample::healthy(), failed(Reason::Upstream5xx, Some(502)));
     let pause = Next::Pause(2 * SECOND);
     assert_eq!(tally.add_report(&bad, false, SECOND), pause);
-    assert_eq!(tally.add_report(&good, true, 4 * SECOND), pause);
+    assert_eq!(tally.add_report(&bad, false, 4 * SECOND), pause);
     assert_eq!(tally.add_report(&bad, false, 7 * SECOND), pause);
     assert_eq!(tally.add_report(&good, true, 10 * SECOND), pause);
     let end = tally.add_report(&good, true, 13 * SECOND);
@@ -40,7 +104,7 @@ fn ends_after_enough_consecutive_healthy_results() {
         .map(|c| (c.attempt, c.result.as_str()))
         .collect();
     let bad = "upstream_5xx at discover";
-    assert_eq!(changes, [(1, bad), (2, "ok"), (3, bad), (4, "ok")]);
+    assert_eq!(changes, [(1, bad), (4, "ok")]);
     assert_eq!(
         summary.sentence(),
         "healthy 2 times in a row, after 5 probes in 13.0 s"
