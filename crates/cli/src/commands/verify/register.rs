@@ -45,18 +45,7 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
         .map(|current| Definitions::for_editing().add(current));
     let before = before.transpose().map_err(Error::Conflict)?;
     let mut fields = before.clone().map_or_else(|| new_fields(args), Ok)?;
-    let kept = current.as_ref().filter(|_| args.monitor_url.is_none());
-    match kept.map_or(Ok(None), |monitor| compare_urls(args, monitor))? {
-        Some(difference) => registered.warnings.push(difference),
-        None => fields["url"] = url(args),
-    }
-    let chosen_url = fields["url"].clone();
-    args.probe.options.apply(&mut fields);
-    args.settings.0.apply(&mut fields).map_err(with_prefix)?;
-    if current.is_some() && fields["url"] != chosen_url {
-        let problem = "--monitor-set: only --monitor-url changes a monitor's URL";
-        return Err(Error::Usage(problem.to_owned()));
-    }
+    registered.warnings = Vec::from_iter(edit(args, current.as_ref(), &mut fields)?);
     let is_same = before.as_ref() == Some(&fields);
     if current.as_ref().is_some_and(is_managed_by_file) {
         registered.result = Effect::ManagedByFile;
@@ -102,6 +91,28 @@ async fn attempt(args: &VerifyArgs, id: &MonitorId) -> Result<Registered, Error>
     let warnings = warnings.map(|warning| secrets.hide(&warning).unwrap_or(warning));
     registered.warnings.extend(warnings);
     Ok(registered)
+}
+
+/// Applies the options to a monitor's fields. Returns a warning if it keeps another URL.
+fn edit(
+    args: &VerifyArgs,
+    current: Option<&Monitor>,
+    fields: &mut Value,
+) -> Result<Option<String>, Error> {
+    let kept = current.filter(|_| args.monitor_url.is_none());
+    let difference = kept.map_or(Ok(None), |monitor| compare_urls(args, monitor))?;
+    if difference.is_none() {
+        fields["url"] = url(args);
+    }
+
+    let chosen_url = fields["url"].clone();
+    args.probe.options.apply(fields);
+    args.settings.0.apply(fields).map_err(with_prefix)?;
+    if current.is_some() && fields["url"] != chosen_url {
+        let problem = "--monitor-set: only --monitor-url changes a monitor's URL";
+        return Err(Error::Usage(problem.to_owned()));
+    }
+    Ok(difference)
 }
 
 /// Returns a warning if the monitor watches another URL than the probed one. Fails instead if a gate is
