@@ -61,7 +61,7 @@ fn a_sample_with_every_fault_and_distraction_holds() {
 }
 
 #[test]
-fn a_wrong_clock_hides_no_outage() {
+fn a_wrong_clock_hides_no_outage_at_full_size() {
     let has_clock = |pair: &Pair| pair.has(&[Trouble::WrongClock]) && pair.agents <= 2;
     check(Pair::all().into_iter().filter(has_clock));
 }
