@@ -6,6 +6,7 @@ mod calls;
 mod cold_start;
 mod content;
 mod contract;
+mod deploys;
 mod forms;
 mod ignored;
 mod invitations;

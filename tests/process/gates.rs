@@ -206,6 +206,31 @@ async fn gates_tell_good_deploys_from_bad_ones() {
 }
 
 #[tokio::test]
+async fn deploy_shows_its_worst_gate_first_and_what_an_override_replaced() {
+    let rig = Rig::start(&COORDINATOR).await;
+    for name in ["a", "b"] {
+        rig.put_at(&format!("monitors/{name}"), json!({})).await;
+    }
+    let api = Api::of(&rig);
+    expect(&api, "deploy create a b --version 2 --gate", 8).await;
+    expect(&api, "gate override 1 rollback --reason broken", 1).await;
+    let promoted = expect(&api, "gate override 2 promote --reason sound", 0).await;
+    let own = "sound. The gate itself decided inconclusive after ";
+    assert!(promoted.contains(own), "{promoted}");
+
+    let shown = expect(&api, "deploy show 1", 0).await;
+    let [worst, other] = ["Gate 1: a 2\nROLLBACK", "Gate 2: b 2\nPROMOTE"].map(|it| shown.find(it));
+    assert!(worst.is_some() && worst < other, "{shown}");
+    let shown = expect(&api, "deploy show 1 -o json", 0).await;
+    let document: Value = serde_json::from_str(&shown).unwrap();
+    assert_eq!(document["decision"], "rollback");
+    assert_eq!(document["gates"][1]["decision"], "promote");
+    let list = expect(&api, "gate list", 0).await;
+    let row = "promote (overridden from inconclusive)";
+    assert!(list.contains(row), "{list}");
+}
+
+#[tokio::test]
 async fn command_waits_through_a_crash_and_no_error_looks_like_a_decision() {
     let mut rig = Rig::start(&COORDINATOR).await;
     let _eu = rig.agent("a", "eu/a", &ALLOW).await;

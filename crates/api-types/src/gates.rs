@@ -144,7 +144,8 @@ pub struct Gate {
     /// The decision. Only an override, or a rollback while the gate is armed, changes a decision
     /// other than `pending`.
     pub decision: Lenient<Decision>,
-    /// Explanation of the decision, for display.
+    /// Explanation of the decision, for display. After an override, it has the user's reason, and
+    /// then the gate's own decision and reason.
     pub why: String,
     /// Name of the API key that started the gate.
     pub actor: Option<String>,
@@ -197,6 +198,18 @@ impl Gate {
             overridden: None,
         }
     }
+
+    /// Returns a key that sorts the worst decision first: `rollback`, `pending`, `inconclusive`,
+    /// `promote`. A decision that this version does not know ranks as `inconclusive`.
+    #[must_use]
+    pub const fn rank(&self) -> u8 {
+        match self.decision.known() {
+            Some(Decision::Rollback) => 0,
+            Some(Decision::Pending) => 1,
+            Some(Decision::Inconclusive) | None => 2,
+            Some(Decision::Promote) => 3,
+        }
+    }
 }
 
 /// A record that a user set a gate's decision.
@@ -206,8 +219,35 @@ pub struct GateOverride {
     pub actor: String,
     /// The reason that the user gave.
     pub reason: String,
-    /// The decision before the override.
+    /// The decision before the override. An override that repeats an earlier override's decision
+    /// does not change it.
     pub previous: Lenient<Decision>,
+    /// The gate's own decision, before any override. Absent if a release up to 0.10.0 stored the
+    /// override.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<OwnDecision>,
+}
+
+impl GateOverride {
+    /// Returns the gate's own decision, or the previous one if that is not known.
+    #[must_use]
+    pub fn replaced(&self) -> &Lenient<Decision> {
+        self.own
+            .as_ref()
+            .map_or(&self.previous, |own| &own.decision)
+    }
+}
+
+/// What a gate had concluded from its probes when a user first overrode it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "GateOwnDecision")]
+pub struct OwnDecision {
+    /// The gate's decision, or `pending` if it had not decided.
+    pub decision: Lenient<Decision>,
+    /// The gate's explanation, for display.
+    pub why: String,
+    /// When the gate decided. Null if it had not decided.
+    pub decided_at: Option<Time>,
 }
 
 /// A request to set a gate's decision. The gate stops probing.
@@ -217,8 +257,13 @@ pub struct GateOverride {
 pub struct GateOverrideRequest {
     /// The new decision: `promote`, `rollback` or `inconclusive`.
     pub decision: Decision,
-    /// Why the decision is set: one line of at most 200 bytes.
+    /// Why the decision is set: one line of at most 200 characters.
     pub reason: String,
+}
+
+impl GateOverrideRequest {
+    /// Maximum length of `reason`, in characters.
+    pub const MAX_REASON_CHARS: usize = 200;
 }
 
 /// A page of gates.

@@ -12,6 +12,7 @@ mod history_check;
 mod hooks;
 mod markers;
 mod observation;
+mod overrides;
 mod promql;
 mod records;
 mod refusals;
@@ -130,9 +131,13 @@ impl Deploys {
         Ok(service)
     }
 
-    /// Deletes expired deploys and gates. Runs until it is aborted.
+    /// Indexes the gates of older releases, and deletes expired deploys and gates. Runs until it is
+    /// aborted.
     pub(crate) async fn run_retention(self: Arc<Self>) {
         loop {
+            if let Err(error) = self.index_gates().await {
+                tracing::warn!(%error, "failed to index the gates by deploy; retrying later");
+            }
             tokio::time::sleep(RETENTION_INTERVAL).await;
             self.stats.lock().expire(now_ms());
             // The reference time does not follow a jump of the wall clock at once.

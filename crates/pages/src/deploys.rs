@@ -87,21 +87,17 @@ pub struct DeploysPage<'a> {
     /// One page of deploys.
     pub list: &'a DeployList,
     /// The latest gates, newest first.
+    pub latest: &'a [Gate],
+    /// The gates of the listed deploys, newest first.
     pub gates: &'a [Gate],
     /// The `monitor` parameter, or an empty string.
     pub monitor: &'a str,
 }
 
 impl DeploysPage<'_> {
-    fn gate_of(&self, deploy: &Deploy) -> Option<&Gate> {
-        self.gates
-            .iter()
-            .find(|gate| gate.deploy == Some(deploy.id))
-    }
-
     /// Returns the five latest gates, with the pending ones first.
     fn latest_gates(&self) -> Vec<&Gate> {
-        let mut gates: Vec<_> = self.gates.iter().collect();
+        let mut gates: Vec<_> = self.latest.iter().collect();
         gates.sort_by_key(|gate| gate.decision != Decision::Pending);
         gates.truncate(5);
         gates
@@ -124,10 +120,7 @@ pub struct DeployPage<'a> {
 
 impl DeployPage<'_> {
     fn own_gates(&self) -> Vec<&Gate> {
-        self.gates
-            .iter()
-            .filter(|gate| gate.deploy == Some(self.detail.deploy.id))
-            .collect()
+        gates_of(self.gates, &self.detail.deploy)
     }
 
     fn recovery(&self, incident: &Incident) -> Option<Recovery> {
@@ -141,6 +134,13 @@ impl DeployPage<'_> {
             .filter(|incident| incident.deploy.as_ref().map(|d| d.id) == id)
             .collect()
     }
+}
+
+/// Returns the gates that judge a deploy, with the worst decision first.
+fn gates_of<'a>(gates: &'a [Gate], deploy: &Deploy) -> Vec<&'a Gate> {
+    let mut own = Vec::from_iter(gates.iter().filter(|gate| gate.deploy == Some(deploy.id)));
+    own.sort_by_key(|gate| gate.rank());
+    own
 }
 
 /// Summarises a comparison. The limits are a gate's defaults, but this is not a statistical test.

@@ -1,7 +1,7 @@
 //! The page of one deploy gate.
 
 use api_types::gate_evidence::{ConditionState, Decision, ShareTest};
-use api_types::gates::Gate;
+use api_types::gates::{Gate, GateOverrideRequest};
 use api_types::internal::GateFindings;
 use askama::Template;
 
@@ -140,9 +140,19 @@ impl GateView<'_> {
         all
     }
 
+    /// Returns the time until the current decision, which may be an override, or until now.
     fn elapsed(&self) -> String {
         self.gate
             .started_at
             .until(&self.gate.decided_at.unwrap_or(self.frame.now))
+    }
+
+    /// Returns the time until the gate's own decision, if it made one and the time is known.
+    fn decided_after(&self) -> Option<String> {
+        let decided_at = match &self.gate.overridden {
+            Some(change) => change.own.as_ref()?.decided_at,
+            None => self.gate.decided_at,
+        };
+        Some(self.gate.started_at.until(&decided_at?))
     }
 }

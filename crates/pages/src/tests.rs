@@ -252,6 +252,24 @@ fn pages_state_the_essential_facts() {
 }
 
 #[test]
+fn override_does_not_change_when_the_gate_decided() {
+    let site = Site::new(ALL_SCOPES, "");
+    let (current, old) = (site.page("gate-override"), site.page("gate-old-override"));
+    let overridden = r#"Overridden after</dt><dd class="value">5m 13s<"#;
+    for fact in [
+        r#"Decided after</dt><dd class="value">1m 5s<"#,
+        "decided rollback after 1m 5s</b>: Failures remain",
+        overridden,
+    ] {
+        assert!(current.contains(fact), "{fact}: {current}");
+    }
+
+    // An older release did not store the time of the gate's own decision.
+    assert!(old.contains("from rollback: Expected") && old.contains(overridden));
+    assert!(!old.contains("Decided after"));
+}
+
+#[test]
 fn round_trips_mark_each_interval_with_loss_and_empty_cards_are_hidden() {
     let site = Site::new(ALL_SCOPES, "");
     let html = site.page("routes-2-latency");

@@ -4,6 +4,7 @@ use api_types::Time;
 use api_types::deploys::{
     Deploy, DeployDetail, DeployKind, DeployList, DeployRequest, DeployResult, ProbeSummary,
 };
+use api_types::internal::{GateDetail, GateDetailList};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use model::MonitorId;
@@ -12,7 +13,8 @@ use serde_json::{Value, json};
 use super::gate::{RuleArgs, WaitArgs, fail};
 use crate::api::{Error, Options, Request, with_query};
 use crate::data_format::DataFormat;
-use crate::output::gate::{GateFormat, overall, report};
+use crate::output::gate::text::overview;
+use crate::output::gate::{GateFormat, overall, report, worst_first};
 use crate::table::{join, millis, optional, seconds, table, text};
 use crate::time_arg::TimeArg;
 use crate::{exit, output, style};
@@ -30,7 +32,7 @@ enum Command {
     Create(Box<CreateArgs>),
     /// List the deploys, newest first
     List(ListArgs),
-    /// Show a deploy with the error rate and latency before and after it
+    /// Show a deploy with its gates, and the error rate and latency before and after it
     Show(ShowArgs),
 }
 
@@ -291,12 +293,43 @@ async fn show(args: ShowArgs) -> Result<(), Error> {
             millis(row.after.p95_ms),
         ]);
     }
+    let gates = gates_of(&args.api, args.id).await?;
     let shown = format!(
-        "{heading}{}\n{}",
+        "{heading}{}{}\n{}",
         crate::table::columns(&fields),
+        overview(gates.as_deref().unwrap_or_default()),
         table(&rows)
     );
-    Ok(args.output.print(&response.parse::<Value>()?, &shown)?)
+    let mut document: Value = response.parse()?;
+    if let Some(gates) = gates {
+        document["decision"] = json!((!gates.is_empty()).then(|| overall(&gates)));
+        document["gates"] = json!(gates);
+    }
+    Ok(args.output.print(&document, &shown)?)
+}
+
+/// Returns all gates of a deploy with the worst first, or `None` if the coordinator is too old to
+/// list them.
+async fn gates_of(api: &Options, deploy: u64) -> Result<Option<Vec<GateDetail>>, Error> {
+    let mut gates = Vec::new();
+    let mut after = String::new();
+    loop {
+        let request = Request::get(&format!("/api/v1/gates?deploy={deploy}{after}"));
+        let page: GateDetailList = match api.call(&request).await {
+            Err(Error::Refused { status, .. }) if status.as_u16() == 400 => {
+                style::eprint(
+                    "this coordinator cannot list a deploy's gates; use `parallax gate list`\n",
+                );
+                return Ok(None);
+            }
+            page => page?,
+        };
+        gates.extend(page.gates);
+        match page.next_after {
+            Some(id) => after = format!("&after={id}"),
+            None => return Ok(Some(worst_first(&gates))),
+        }
+    }
 }
 
 fn errors(summary: &ProbeSummary) -> String {

@@ -94,7 +94,7 @@ struct OverrideArgs {
     /// The new decision, as an option
     #[arg(long = "decision", value_name = "DECISION")]
     flag: Option<Choice>,
-    /// Why the decision is overridden
+    /// Why the decision is overridden: one line of at most 200 characters
     #[arg(long)]
     reason: String,
     /// Output format
@@ -188,14 +188,17 @@ async fn list(args: ListArgs) -> Result<(), Error> {
     let head = ["ID", "STARTED", "MONITOR", "VERSION", "DECISION", "DEPLOY"];
     let mut rows = vec![head.map(str::to_owned)];
     for gate in &list.gates {
-        let armed = gate.armed_until.map(|_| " (armed)");
-        let note = armed.or(gate.overridden.as_ref().map(|_| " (overridden)"));
+        let note = match (&gate.overridden, gate.armed_until) {
+            (Some(change), _) => format!(" (overridden from {})", text(change.replaced())),
+            (None, Some(_)) => " (armed)".to_owned(),
+            (None, None) => String::new(),
+        };
         rows.push([
             text(gate.id),
             seconds(gate.started_at),
             text(&gate.monitor),
             optional(gate.version.as_ref()),
-            text(&gate.decision) + note.unwrap_or_default(),
+            text(&gate.decision) + &note,
             optional(gate.deploy),
         ]);
     }

@@ -26,16 +26,9 @@ pub(crate) enum GateFormat {
 /// Returns the decision for several gates. A decision that this version does not know is not a
 /// promotion.
 pub(crate) fn overall(gates: &[GateDetail]) -> Decision {
-    let any = |decision| gates.iter().any(|gate| gate.decision == decision);
-    if any(Decision::Rollback) {
-        Decision::Rollback
-    } else if any(Decision::Pending) {
-        Decision::Pending
-    } else if !gates.is_empty() && gates.iter().all(|gate| gate.decision == Decision::Promote) {
-        Decision::Promote
-    } else {
-        Decision::Inconclusive
-    }
+    let worst = gates.iter().min_by_key(|gate| gate.rank());
+    let decision = worst.and_then(|gate| gate.decision.known().copied());
+    decision.unwrap_or(Decision::Inconclusive)
 }
 
 pub(super) const fn exit_code(decision: Decision) -> u8 {
@@ -46,12 +39,20 @@ pub(super) const fn exit_code(decision: Decision) -> u8 {
     }
 }
 
-/// Prints gates, or `document` in the JSON format, and returns the exit status.
+/// Returns the gates with the worst decision first.
+pub(crate) fn worst_first(gates: &[GateDetail]) -> Vec<GateDetail> {
+    let mut gates = gates.to_vec();
+    gates.sort_by_key(|gate| gate.rank());
+    gates
+}
+
+/// Prints gates with the worst first, or `document` in the JSON format. Returns the exit status.
 pub(crate) fn report(
     gates: &[GateDetail],
     document: &impl Serialize,
     format: GateFormat,
 ) -> std::io::Result<u8> {
+    let gates = &worst_first(gates);
     let decision = overall(gates);
     let code = exit_code(decision);
     let (rendered, syntax) = match format {
@@ -61,11 +62,7 @@ pub(crate) fn report(
         GateFormat::Github => (gates.iter().map(annotation).collect(), Format::Github),
     };
     style::print(&escape_commands(rendered, syntax))?;
-    if let Some(gate) = gates
-        .iter()
-        .find(|gate| gate.decision == decision)
-        .or(gates.first())
-    {
+    if let Some(gate) = gates.first() {
         write_termination_message(&text::headline(gate));
         if format == GateFormat::Github && github::is_runner() {
             let summary: String = gates.iter().map(summary).collect();

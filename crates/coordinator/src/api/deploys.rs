@@ -28,6 +28,8 @@ const MAX_WAIT: Duration = Duration::from_secs(25);
 const SURPLUS_WAIT: Duration = Duration::from_millis(1);
 /// Maximum value of `deploy_timeout`. A waiting gate already probes at its short interval.
 const MAX_DEPLOY_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+/// Maximum number of deploys whose gates one request lists. Each needs a read of the index.
+const MAX_DEPLOYS: usize = 100;
 
 /// The API key of a request, as the deploy service needs it.
 #[derive(Debug)]
@@ -146,9 +148,19 @@ pub(super) async fn list_gates(
     query: Query,
 ) -> Result<axum::Json<GateDetailList>, Problem> {
     let filter = filter(&query)?;
-    Ok(axum::Json(
-        state.features.deploys.gates(&key, &filter).await?,
-    ))
+    let deploys = query.value("deploy", parse_deploys)?.unwrap_or_default();
+    let gates = state.features.deploys.gates(&key, &filter, &deploys);
+    Ok(axum::Json(gates.await?))
+}
+
+fn parse_deploys(text: &str) -> Result<Vec<u64>, String> {
+    let ids: Result<Vec<u64>, _> = text.split(',').map(|id| id.trim().parse()).collect();
+    match ids {
+        Ok(ids) if ids.len() <= MAX_DEPLOYS => Ok(ids),
+        _ => Err(format!(
+            "must be 1 to {MAX_DEPLOYS} IDs of deploys, separated by commas"
+        )),
+    }
 }
 
 /// Returns a gate. With `wait`, the response is delayed while the gate is pending.

@@ -6,18 +6,17 @@ use std::time::Duration;
 
 use api_types::Time;
 use api_types::gate_evidence::Decision;
-use api_types::gates::{GateOverride, GateOverrideRequest};
+use api_types::gates::{Gate, GateOverrideRequest};
 use api_types::internal::{GateDetail, GateDetailList};
 use deploy_gate::internal::History;
 use model::MonitorId;
-use model::monitor::{FieldError, GateSpec};
+use model::monitor::GateSpec;
 use notify::Event;
 use store::{Collection, StoreError, Transaction};
 
 use super::records::{Record, Records};
-use super::request::check_texts;
 use super::runner::{RUNNING_GATES, RunningGate};
-use super::{DeployError, Deploys, RecordFilter, Requester, now_ms};
+use super::{DeployError, Deploys, RecordFilter, Requester, now_ms, overrides};
 use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
 use crate::scheduling::placement::Update;
@@ -41,7 +40,9 @@ impl Record for GateDetail {
     }
 
     fn index_names(&self) -> Vec<String> {
-        vec![self.monitor.clone(), key_name(&self.monitor, &self.key)]
+        let mut names = vec![self.monitor.clone(), key_name(&self.monitor, &self.key)];
+        names.extend(self.deploy.map(deploy_name));
+        names
     }
 
     /// The evidence reveals the latency or availability of the other monitors in the rules.
@@ -70,6 +71,11 @@ pub(super) fn other_monitors(rules: &GateSpec) -> impl Iterator<Item = (&'static
 fn key_name(monitor: &str, key: &str) -> String {
     let key: String = url::form_urlencoded::byte_serialize(key.as_bytes()).collect();
     format!("{monitor}/{key}")
+}
+
+/// Returns the name under which the gates of a deploy are indexed. It is not a valid monitor name.
+fn deploy_name(id: u64) -> String {
+    format!("#deploy/{id}")
 }
 
 impl Deploys {
@@ -103,15 +109,29 @@ impl Deploys {
         Ok(gate)
     }
 
-    /// Returns a page of gates, newest first.
+    /// Returns a page of gates, newest first. Unless `deploys` is empty, it has only their gates.
     pub(crate) async fn gates(
         &self,
         requester: &Requester,
         filter: &RecordFilter,
+        deploys: &[u64],
     ) -> Result<GateDetailList, DeployError> {
-        let (gates, next_after) = self.gates.list(requester, filter).await?;
+        let (gates, next_after) = if deploys.is_empty() {
+            self.gates.list(requester, filter).await?
+        } else {
+            let names = Vec::from_iter(deploys.iter().copied().map(deploy_name));
+            self.gates.list_under(&names, requester, filter).await?
+        };
         let gates = gates.into_iter().map(|gate| self.current(gate)).collect();
         Ok(GateDetailList { gates, next_after })
+    }
+
+    /// Adds the index entries by deploy, which releases up to 0.10.0 do not write.
+    pub(super) async fn index_gates(&self) -> Result<(), StoreError> {
+        // A running gate can still adopt a deploy, also after an older replica has taken over.
+        let first_running = self.running.lock().keys().next().copied();
+        let writes = &self.gate_writes;
+        self.gates.complete_index(first_running, writes).await
     }
 
     /// Returns the latest gate with a key, however old it is, unless the key was released.
@@ -161,25 +181,9 @@ impl Deploys {
         id: u64,
         request: GateOverrideRequest,
     ) -> Result<GateDetail, DeployError> {
-        let GateOverrideRequest { decision, reason } = request;
-        let mut problems = check_texts(&[("reason", Some(&reason))]);
-        if decision == Decision::Pending {
-            let detail = "must be `promote`, `rollback` or `inconclusive`";
-            problems.push(FieldError::new("/decision", detail));
-        }
-        DeployError::unless_empty(problems)?;
-        let apply = |gate: &mut GateDetail| {
-            if gate.overridden.is_some() && gate.decision == decision {
-                return;
-            }
-            let (actor, previous) = (requester.actor.clone(), gate.decision.clone());
-            conclude(gate, decision, format!("Overridden by {actor}: {reason}"));
-            gate.overridden = Some(GateOverride {
-                actor,
-                reason,
-                previous,
-            });
-        };
+        DeployError::unless_empty(overrides::problems(&request))?;
+        let decision = request.decision;
+        let apply = |gate: &mut GateDetail| overrides::apply(gate, &requester.actor, request);
         let was_promoted = self.gate(requester, id).await?.decision == Decision::Promote;
         let gate = self.amend(requester, id, apply).await?;
 
@@ -285,7 +289,8 @@ impl Deploys {
     }
 }
 
-fn conclude(gate: &mut GateDetail, decision: Decision, why: String) {
+/// Sets a decision that does not come from probes, and disarms the gate.
+pub(super) fn conclude(gate: &mut Gate, decision: Decision, why: String) {
     gate.decision = decision.into();
     gate.why = why;
     gate.decided_at = Some(Time::from_unix_ms(now_ms()));

@@ -12,12 +12,14 @@ use crate::base::table::{OnCorrupt, Table};
 
 /// Maximum number of records of one type. A new record evicts the oldest.
 const MAX_RECORDS: u64 = 200_000;
-/// Number of records that are deleted in one transaction.
-const DELETE_BATCH: usize = 100;
+/// Number of records that are deleted or indexed in one transaction.
+const BATCH: usize = 100;
 /// The name under which every record is indexed. It is not a valid monitor name.
 const ALL_MONITORS: &str = "*";
 /// The ID of the entry in the index that holds the last assigned number.
 const LAST_ID: &str = "#last";
+/// The ID of the entry that holds the number up to which every record has all its index entries.
+const LAST_INDEXED_ID: &str = "#indexed";
 
 /// A stored value with a number, a time and at least one monitor.
 pub(super) trait Record: Serialize + DeserializeOwned {
@@ -69,7 +71,7 @@ pub(super) struct Records<T> {
 }
 
 impl<T: Record> Records<T> {
-    /// Has one row, [`LAST_ID`].
+    /// Has the rows [`LAST_ID`] and [`LAST_INDEXED_ID`].
     const COUNTER: Table<u64> = Table::new(T::INDEX, OnCorrupt::Skip);
 
     pub(super) const fn new(store: DynStore) -> Self {
@@ -105,8 +107,12 @@ impl<T: Record> Records<T> {
     /// Adds a record and its index entries to a transaction.
     pub(super) fn put(transaction: Transaction, record: &T) -> Result<Transaction, StoreError> {
         let transaction = T::VALUES.put(transaction, record.id().to_string(), record)?;
+        Ok(Self::put_index(transaction, record))
+    }
+
+    fn put_index(transaction: Transaction, record: &T) -> Transaction {
         let put = |transaction: Transaction, id| transaction.put(T::INDEX, id, Vec::new());
-        Ok(index_ids(record).fold(transaction, put))
+        index_ids(record).fold(transaction, put)
     }
 
     /// Adds the deletion of a record and its index entries to a transaction.
@@ -154,14 +160,24 @@ impl<T: Record> Records<T> {
         requester: &Requester,
         filter: &RecordFilter,
     ) -> Result<(Vec<T>, Option<u64>), DeployError> {
-        let monitors: Vec<Option<&str>> = match (&filter.monitor, &requester.monitors) {
-            (Some(monitor), _) => {
-                requester.require(monitor)?;
-                vec![Some(monitor)]
-            }
-            (None, Some(allowed)) => allowed.iter().map(|name| Some(name.as_str())).collect(),
-            (None, None) => vec![None],
+        let names = match (&filter.monitor, &requester.monitors) {
+            (Some(monitor), _) => vec![monitor.clone()],
+            (None, Some(allowed)) => allowed.iter().cloned().collect(),
+            (None, None) => vec![ALL_MONITORS.to_owned()],
         };
+        self.list_under(&names, requester, filter).await
+    }
+
+    /// Like [`Self::list`], for the records that are indexed under one of `names`.
+    pub(super) async fn list_under(
+        &self,
+        names: &[String],
+        requester: &Requester,
+        filter: &RecordFilter,
+    ) -> Result<(Vec<T>, Option<u64>), DeployError> {
+        if let Some(monitor) = &filter.monitor {
+            requester.require(monitor)?;
+        }
         let mut below = (filter.to_ms.unwrap_or(u64::MAX), u64::MAX);
         if let Some(after) = filter.after {
             let last = self
@@ -171,8 +187,8 @@ impl<T: Record> Records<T> {
             below = below.min((last.at_ms(), after));
         }
         let mut places = Vec::new();
-        for monitor in monitors {
-            places.extend(self.places(monitor, below, filter.limit + 1).await?);
+        for name in names {
+            places.extend(self.places(Some(name), below, filter.limit + 1).await?);
         }
         places.retain(|(at_ms, _)| *at_ms >= filter.from_ms.unwrap_or_default());
         places.sort_unstable_by(|a, b| b.cmp(a));
@@ -182,7 +198,42 @@ impl<T: Record> Records<T> {
         let next = places.last().filter(|_| has_more).map(|(_, id)| *id);
         let mut records = self.read_all(&places).await?;
         records.retain(|record| record.is_visible_to(requester));
+        if let Some(monitor) = &filter.monitor {
+            records.retain(|record| record.index_names().contains(monitor));
+        }
         Ok((records, next))
+    }
+
+    /// Writes the index entries of the records that were added since the last call, newest first,
+    /// because an older release may have stored them with fewer entries. The next call repeats the
+    /// records from `first_changing` on. Holds `writes` for one batch at a time.
+    pub(super) async fn complete_index(
+        &self,
+        first_changing: Option<u64>,
+        writes: &WriteLock,
+    ) -> Result<(), StoreError> {
+        let last = Self::COUNTER.get(&self.store, LAST_ID).await?;
+        let last = last.unwrap_or_default();
+        let indexed = Self::COUNTER.get(&self.store, LAST_INDEXED_ID).await?;
+        let evicted = last.saturating_sub(MAX_RECORDS);
+        let ids = Vec::from_iter(indexed.unwrap_or_default().max(evicted) + 1..=last);
+        if ids.is_empty() {
+            return Ok(());
+        }
+
+        for batch in ids.rchunks(BATCH) {
+            let _writing = writes.lock().await;
+            let mut transaction = Transaction::new();
+            for id in batch {
+                let record = self.read(*id).await?;
+                transaction = record.iter().fold(transaction, Self::put_index);
+            }
+            self.store.commit(transaction).await.map(drop)?;
+        }
+
+        let indexed = first_changing.map_or(last, |id| last.min(id - 1));
+        let transaction = Self::COUNTER.put(Transaction::new(), LAST_INDEXED_ID, &indexed)?;
+        self.store.commit(transaction).await.map(drop)
     }
 
     /// Deletes the records from `to_ms` or earlier. Holds `writes` for one batch at a time.
@@ -193,7 +244,7 @@ impl<T: Record> Records<T> {
     ) -> Result<(), StoreError> {
         loop {
             let _writing = writes.lock().await;
-            let expired = self.until(None, to_ms, DELETE_BATCH).await?;
+            let expired = self.until(None, to_ms, BATCH).await?;
             if expired.is_empty() {
                 return Ok(());
             }
@@ -234,9 +285,41 @@ fn place_of(index_id: &str) -> Option<Place> {
 mod tests {
     use api_types::Time;
     use api_types::deploys::Deploy;
+    use api_types::gates::Gate;
+    use api_types::internal::GateDetail;
     use store::MemoryStore;
 
     use super::*;
+
+    #[tokio::test]
+    async fn gates_of_an_older_release_are_indexed_by_deploy() {
+        let store = DynStore::new(MemoryStore::new(0));
+        let records: Records<GateDetail> = Records::new(store.clone());
+        // An older release stores the deploy in the gate, but not in the index.
+        let store_gate = async |transaction, id, deploy| {
+            let mut gate = GateDetail::from(Gate::new(id, "docs", Time::from_unix_ms(id)));
+            let transaction = Records::put_index(transaction, &gate);
+            gate.deploy = deploy;
+            let transaction = GateDetail::VALUES.put(transaction, id.to_string(), &gate);
+            store.commit(transaction.unwrap()).await.map(drop).unwrap();
+        };
+        let count_after_indexing = async |running| {
+            let writes = WriteLock::default();
+            records.complete_index(running, &writes).await.unwrap();
+            let gates = records.until(Some("#deploy/7"), u64::MAX, 1000).await;
+            gates.unwrap().len()
+        };
+
+        for deploy in [Some(7); 150].into_iter().chain([None]) {
+            let (id, transaction) = records.allocate().await.unwrap();
+            store_gate(transaction, id, deploy).await;
+        }
+        assert_eq!(count_after_indexing(Some(151)).await, 150);
+
+        // The running gate adopts the deploy.
+        store_gate(Transaction::new(), 151, Some(7)).await;
+        assert_eq!(count_after_indexing(None).await, 151);
+    }
 
     #[tokio::test]
     async fn retention_deletes_old_records_with_their_index_and_never_reuses_an_id() {

@@ -1,7 +1,7 @@
 //! The pages of deploys and gates, and the form that overrides a gate.
 
-use api_types::deploys::{DeployDetail, DeployList};
-use api_types::gates::GateList;
+use api_types::deploys::{Deploy, DeployDetail, DeployList};
+use api_types::gates::{Gate, GateList};
 use api_types::incidents::IncidentList;
 use api_types::internal::GateDetail;
 use axum::Extension;
@@ -11,25 +11,47 @@ use pages::{DeployPage, DeploysPage};
 use serde_json::json;
 
 use super::client::{encode, with_query};
+use super::failure::Failure;
 use super::visit::{Page, Visit, done, offset};
 
-/// How long before and after a deploy its gates and incidents are looked for, in seconds.
+/// How long before and after a deploy its incidents are looked for, in seconds.
 const RELATED_WITHIN: i64 = 3 * 3600;
 
 pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     let (monitor, after) = (visit.query.get("monitor").trim(), visit.query.get("after"));
     let deploys = [("monitor", monitor), ("after", after), ("limit", "50")];
     let list: DeployList = visit.api.get(&with_query("/deploys", &deploys)).await?;
-    let gates = [("monitor", monitor), ("limit", "50")];
-    let gates: GateList = visit.api.get(&with_query("/gates", &gates)).await?;
+    let latest = [("monitor", monitor), ("limit", "50")];
+    let latest: GateList = visit.api.get(&with_query("/gates", &latest)).await?;
+    let gates = gates_of(&visit, &list.deploys).await?;
     let url = visit.url("/ui/deploys", &["monitor", "after"]);
     let frame = visit.frame(&url).await?;
     visit.render(&DeploysPage {
         frame,
         list: &list,
-        gates: &gates.gates,
+        latest: &latest.gates,
+        gates: &gates,
         monitor,
     })
+}
+
+/// Returns all gates of the deploys, newest first.
+async fn gates_of(visit: &Visit, deploys: &[Deploy]) -> Result<Vec<Gate>, Failure> {
+    let mut gates = Vec::new();
+    if deploys.is_empty() {
+        return Ok(gates);
+    }
+    let ids = Vec::from_iter(deploys.iter().map(|deploy| deploy.id.to_string())).join(",");
+    let mut after = String::new();
+    loop {
+        let query = [("deploy", &*ids), ("after", &after), ("limit", "1000")];
+        let page: GateList = visit.api.get(&with_query("/gates", &query)).await?;
+        gates.extend(page.gates);
+        match page.next_after {
+            Some(id) => after = id.to_string(),
+            None => return Ok(gates),
+        }
+    }
 }
 
 pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<String>) -> Page {
@@ -44,8 +66,8 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<Stri
         _ => "",
     };
     let related = [("monitor", monitor), ("from", &from), ("to", &to)];
-    // The lists fail if the monitor has been deleted.
-    let gates: Option<GateList> = visit.api.find(&with_query("/gates", &related)).await?;
+    let gates = gates_of(&visit, std::slice::from_ref(deploy)).await?;
+    // The list fails if the monitor has been deleted.
     let incidents = with_query("/incidents", &related);
     let incidents: Option<IncidentList> = visit.api.find(&incidents).await?;
     let url = format!("/ui/deploys/{}", deploy.id);
@@ -53,7 +75,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<Stri
     visit.render(&DeployPage {
         frame,
         detail: &detail,
-        gates: &gates.map(|list| list.gates).unwrap_or_default(),
+        gates: &gates,
         incidents: &incidents.map(|list| list.incidents).unwrap_or_default(),
     })
 }

@@ -91,6 +91,7 @@ impl Site {
         site.add_incidents();
         site.add_deploys();
         site.add_gates();
+        site.add_overridden_gates();
         site.add_slos_and_mesh();
         site
     }

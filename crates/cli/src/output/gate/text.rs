@@ -27,6 +27,12 @@ pub(in crate::output) fn render(gates: &[GateDetail]) -> String {
     gates.iter().map(one).collect::<Vec<_>>().join("\n")
 }
 
+/// Renders each gate's title and headline, after an empty line.
+pub(crate) fn overview(gates: &[GateDetail]) -> String {
+    let one = |gate: &GateDetail| format!("\n{}\n{}\n", title(gate), headline(gate));
+    gates.iter().map(one).collect::<Vec<_>>().concat()
+}
+
 /// Returns the gate's number, monitor and version.
 pub(in crate::output) fn title(gate: &Gate) -> String {
     let subject = std::iter::once(&gate.monitor).chain(&gate.version);

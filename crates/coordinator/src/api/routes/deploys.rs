@@ -83,6 +83,11 @@ pub(super) fn gates() -> [Operation; 4] {
             deploys::list_gates,
         ))
         .named("listGates", "List the gates, newest first.")
+        .query_param(
+            "deploy",
+            "Include only the gates of these deploys: up to 100 IDs, separated by commas",
+            json!({ "type": "string" }),
+        )
         .response::<GateList>(OK),
         Operation::get(
             "/api/v1/gates/{id}",

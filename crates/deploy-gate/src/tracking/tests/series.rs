@@ -110,6 +110,7 @@ impl Story {
             actor: "admin".to_owned(),
             reason: "intended".to_owned(),
             previous: gate.decision.clone(),
+            own: None,
         });
         gate.decision = Promote.into();
         gate.decided_at = Some(at);

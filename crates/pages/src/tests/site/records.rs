@@ -3,7 +3,8 @@
 use api_types::Lenient;
 use api_types::deliveries::{ChannelHealth, Delivery};
 use api_types::deploys::{DeployDetail, DeployList};
-use api_types::gates::Gate;
+use api_types::gate_evidence::Decision;
+use api_types::gates::{Gate, GateOverride, OwnDecision};
 use api_types::incidents::Incident;
 use api_types::slos::{SloFigures, SloStatus};
 use serde_json::json;
@@ -127,6 +128,7 @@ impl Site {
             &DeploysPage {
                 frame,
                 list,
+                latest: gates,
                 gates,
                 monitor: "",
             },
@@ -140,6 +142,7 @@ impl Site {
             &DeploysPage {
                 frame: self.frame(true),
                 list,
+                latest: &[],
                 gates: &[],
                 monitor: self.decoder.suffix,
             },
@@ -206,6 +209,29 @@ impl Site {
                 },
             },
         );
+    }
+
+    pub(super) fn add_overridden_gates(&mut self) {
+        let frame = self.frame(false);
+        let gates: Vec<Gate> = self.decoder.decode(sample::gates());
+        let decided = &gates[1];
+        let own = OwnDecision {
+            decision: decided.decision.clone(),
+            why: decided.why.clone(),
+            decided_at: decided.decided_at,
+        };
+        for (name, own) in [("gate-override", Some(own)), ("gate-old-override", None)] {
+            let mut gate = decided.clone();
+            gate.decision = Decision::Promote.into();
+            gate.decided_at = Some(frame.now);
+            gate.overridden = Some(GateOverride {
+                actor: format!("ann{}", self.decoder.suffix),
+                reason: format!("Expected{}", self.decoder.suffix),
+                previous: decided.decision.clone(),
+                own,
+            });
+            self.add(name, &GatePage { frame, gate: &gate });
+        }
     }
 
     pub(super) fn add_slos_and_mesh(&mut self) {
