@@ -29,7 +29,7 @@ pub(super) async fn load_token_holders(state: &AppState) -> anyhow::Result<()> {
 /// Restores the monitors, their recent evidence and maintenance, so that evaluation can start.
 /// Returns the evidence that is left for [`backfill`].
 ///
-/// With `may_migrate`, stored monitors are migrated before anybody can read or edit them.
+/// If `may_migrate` is true, this also migrates the stored monitors, before the API serves them.
 pub(super) async fn load(state: &AppState, may_migrate: bool) -> anyhow::Result<Vec<Omitted>> {
     let (monitors, assigner) = (&state.monitors, &state.scheduling.assigner);
     let mut stopwatch = Stopwatch::start();

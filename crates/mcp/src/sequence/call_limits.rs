@@ -1,5 +1,5 @@
 //! Continues the probe after a call that needs what the probe cannot do. Such a call is not checked,
-//! and is no failure of the server.
+//! and does not count as a failure of the server.
 
 use std::time::Instant;
 

@@ -81,7 +81,7 @@ impl Sequence {
             let detail = format!("the result is an error: \"{}\"", quote_result(&error.text));
             Fault::new(Reason::ToolError, CheckId::CallIsError, detail)
         };
-        // Such a call was not completed, which is no regression of the tool.
+        // The probe could not complete this call, so the error does not show that the tool has broken.
         if super::call_limits::named_in(&fault().detail).is_some() {
             return Err(fault());
         }

@@ -272,7 +272,7 @@ impl MonitorStates {
 
 /// Returns a hash of the settings that decide whether a probe succeeds.
 pub(crate) fn probe_hash(spec: &MonitorSpec) -> u64 {
-    // The migration of these timeouts is nobody's edit, so the monitor keeps what it has learned.
+    // Migrating these timeouts must not count as an edit, which would reset the monitor's state.
     let mut spec = spec.clone();
     spec.unset_former_default_timeouts();
     let (all, mut hasher) = (
