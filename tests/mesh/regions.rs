@@ -151,6 +151,30 @@ async fn reports_with_wait(coordinator: &Coordinator, args: &[&str]) -> (i32, Va
     (output.status.code().unwrap(), json)
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wait_repeats_only_the_calls_of_marked_tools() {
+    let coordinator = Coordinator::start().await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+    for (is_read_only, expected) in [(true, 5), (false, 3)] {
+        let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+        let (schema, hints) = (
+            json!({ "type": "object" }),
+            json!({ "readOnlyHint": is_read_only }),
+        );
+        let tool = json!({ "name": "echo", "inputSchema": schema, "annotations": hints });
+        server.script(|script| script.tools = Some(vec![tool]));
+        let url = server.url();
+        until_ready(&coordinator, &url, &["eu"]).await;
+
+        let options =
+            "--regions eu --call echo --arg text=hi --wait 60s --interval 1ms --consecutive 5";
+        let args = Vec::from_iter([url.as_str()].into_iter().chain(options.split(' ')));
+        let (code, waited) = reports_with_wait(&coordinator, &args).await;
+        assert_eq!(code, 0, "{waited:#}");
+        assert_eq!(server.log().methods()["tools/call"], expected);
+    }
+}
+
 /// Starts an agent as a process, so that it can be killed.
 async fn process(coordinator: &Coordinator, folder: &File, name: &str, region: &str) -> Daemon {
     let (token, state) = (folder.join(name), folder.join(format!("{name}.state")));

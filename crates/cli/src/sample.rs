@@ -80,6 +80,7 @@ pub(crate) fn healthy() -> Report {
         received_bytes: 0,
         tools: Some(14),
         lists: BTreeMap::new(),
+        idempotent_tools: Vec::new(),
         largest_response_bytes: 0,
         contract: None,
         health: None,

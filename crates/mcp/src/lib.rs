@@ -64,7 +64,9 @@ pub mod internal {
     pub use crate::request::WIDGET_TYPE;
     pub use crate::sequence::depth::Depth;
     pub use crate::sequence::error_results::{ErrorRule, JudgedCalls, judged_calls};
-    pub use crate::sequence::evidence::{RawResponse, sent_arguments, take_failing_response};
+    pub use crate::sequence::evidence::{
+        RawResponse, idempotent_tools, sent_arguments, take_failing_response,
+    };
     pub use crate::sequence::list_changes::{ListWait, read_lists};
     pub use crate::sequence::options::PlanOptions;
     pub use crate::sequence::paused_calls::PausedCalls;

@@ -100,6 +100,9 @@ pub struct Report {
     /// Number of tools that the server listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tools: Option<u32>,
+    /// The tools of the probe's calls that the server marks as read-only or idempotent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub idempotent_tools: Vec<String>,
     /// Number of items in each additional list that the probe fetched.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lists: BTreeMap<ListKind, u32>,

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use auth::Refusal;
 use mcp::internal::{
-    RawResponse, sent_arguments, take_call_results, take_failing_response, take_later_tools,
+    RawResponse, idempotent_tools, sent_arguments, take_call_results, take_failing_response,
+    take_later_tools,
 };
 use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
 use model::internal::response::{Captured, url_secrets};
@@ -121,9 +122,8 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
 pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
-    let query_values = redact::query_values(&probed.plan.url);
-    let is_no_tool = |value: &String| probed.plan.calls.iter().all(|call| call.name != *value);
-    probed.header_values.extend(query_values.filter(is_no_tool));
+    hide_query_values(&mut probed);
+    let idempotent_tools = idempotent_tools(&probed.sequence);
     let (plan, facts) = (probed.plan, probed.facts);
     let health = probed.health.map(|health| health.report);
     let arguments = sent_arguments(&probed.sequence);
@@ -169,6 +169,7 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
         differences: comparison.differences,
         received_bytes: probed.received_bytes,
         tools: findings.tools,
+        idempotent_tools,
         lists: findings.lists,
         largest_response_bytes: findings.largest_response,
         contract: None,
@@ -189,6 +190,13 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     };
     let sent = || Sent::new(probed.header_values, &arguments);
     finish(survey, raw.as_ref(), readings, probed.secrets, sent)
+}
+
+/// Adds the URL's query values to the texts that a server's response may not repeat.
+fn hide_query_values(probed: &mut Probed) {
+    let query_values = redact::query_values(&probed.plan.url);
+    let is_no_tool = |value: &String| probed.plan.calls.iter().all(|call| call.name != *value);
+    probed.header_values.extend(query_values.filter(is_no_tool));
 }
 
 /// Returns the part of a probe's duration that no step took, in microseconds.

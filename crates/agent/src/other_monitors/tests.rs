@@ -32,6 +32,7 @@ pub(crate) fn report(outcome: Outcome, address: Option<&str>) -> Report {
         credential: None,
         tools: None,
         lists: BTreeMap::new(),
+        idempotent_tools: Vec::new(),
         largest_response_bytes: 0,
         contract: None,
         health: None,

@@ -169,8 +169,6 @@ pub(crate) struct Prober {
     /// What an earlier probe negotiated.
     era: Arc<Mutex<Option<mcp::EraRecord>>>,
     calls: Vec<CallSpec>,
-    /// Which of the calls are safe to repeat, according to the latest whole tool list.
-    repeatable: Arc<Mutex<Vec<bool>>>,
     extras: Extras,
     shown: Shown,
     secrets: UrlSecrets,
@@ -237,7 +235,6 @@ impl Prober {
             baseline: Arc::new(Mutex::new(baseline)),
             era: Arc::default(),
             calls: definition.calls.clone(),
-            repeatable: Arc::default(),
             extras: template.extras,
             shown,
             secrets: UrlSecrets::of_probe(&definition),
@@ -258,9 +255,6 @@ impl Prober {
         let tools = ToolDetails::new(&survey, &readings.results, self.shown);
         let known = survey.era;
         self.remember_era(known);
-        if let Some(repeatable) = marked_calls::repeatable(&self.calls, survey.listing.as_ref()) {
-            *self.repeatable.lock() = repeatable;
-        }
 
         let has_unchecked_widgets =
             !self.checks_widgets && widgets::are_named(survey.listing.as_ref());
@@ -297,12 +291,12 @@ impl Prober {
         document
     }
 
-    /// Returns a prober without the calls that are not safe to repeat, if there are any.
-    fn without_unmarked_calls(&self) -> Option<Self> {
-        let (mut prober, repeatable) = (self.clone(), self.repeatable.lock());
-        let mut repeatable = repeatable.iter();
+    /// Returns a prober without the calls that `report` does not show as safe to repeat, if there are any.
+    fn without_unmarked_calls(&self, report: &Report) -> Option<Self> {
+        let repeatable = marked_calls::repeatable(&self.calls, [report].into_iter());
+        let mut prober = self.clone();
         let calls = &mut prober.job.plan.calls;
-        calls.retain(|_| repeatable.next() == Some(&true));
+        marked_calls::retain(calls, &repeatable);
         (calls.len() < self.job.plan.calls.len()).then_some(prober)
     }
 

@@ -47,6 +47,7 @@ fn report() -> Report {
         credential: None,
         tools: Some(14),
         lists: std::collections::BTreeMap::new(),
+        idempotent_tools: Vec::new(),
         largest_response_bytes: 0,
         contract: None,
         health: None,

@@ -48,6 +48,8 @@ pub(crate) struct Definition {
     pub(crate) mirror: Result<HeaderMirror, String>,
     /// Whether the tool can only be called as a task (2025-11-25 basic/utilities/tasks).
     pub(crate) requires_task: bool,
+    /// Whether the server marks it as read-only or idempotent.
+    pub(crate) is_idempotent: bool,
     pub(crate) output_schema: Option<JsonText>,
 }
 
@@ -210,6 +212,9 @@ impl Tools {
             let definition = Definition {
                 mirror,
                 requires_task: era == Era::Legacy && requires_task(tool),
+                is_idempotent: ["readOnlyHint", "idempotentHint"]
+                    .into_iter()
+                    .any(|hint| tool["annotations"][hint] == true),
                 output_schema: tool
                     .get("outputSchema")
                     .filter(|schema| !schema.is_null())

@@ -86,6 +86,15 @@ impl RawResponse {
     }
 }
 
+/// Returns the tools of the plan's calls that the server marks as read-only or idempotent.
+#[must_use]
+pub fn idempotent_tools(sequence: &Sequence) -> Vec<String> {
+    let definition = |name: &String| sequence.tools.definition(name);
+    let names = sequence.plan.calls.iter().map(|call| &call.name);
+    let marked = names.filter(|name| definition(name).is_some_and(|it| it.is_idempotent));
+    marked.cloned().collect()
+}
+
 /// Returns the arguments of a sequence's calls as they are sent, and the captured values in them.
 #[must_use]
 pub fn sent_arguments(sequence: &Sequence) -> Vec<Value> {

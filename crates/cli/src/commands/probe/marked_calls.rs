@@ -1,24 +1,24 @@
 //! Selects the calls that a wait may repeat in every probe.
 
-use mcp::Listing;
+use model::Report;
 use model::monitor::CallSpec;
-use serde_json::Value;
 
-/// Returns, for each call, whether the server marks its tool as read-only or idempotent, and the same
-/// holds for the calls that it needs. Returns `None` without a whole tool list.
-pub(super) fn repeatable(calls: &[CallSpec], listing: Option<&Listing>) -> Option<Vec<bool>> {
-    let Some(Listing::Whole { tools, .. }) = listing else {
-        return None;
-    };
-    let is_marked = |tool: &Value| {
-        let annotations = &tool["annotations"];
-        annotations["readOnlyHint"] == true || annotations["idempotentHint"] == true
-    };
-
+/// Returns, for each call, whether the server marks its tool as read-only or idempotent in one of the
+/// `reports`, and the same holds for the calls that it needs.
+pub(super) fn repeatable<'a>(
+    calls: &[CallSpec],
+    reports: impl Iterator<Item = &'a Report>,
+) -> Vec<bool> {
+    let marked = Vec::from_iter(reports.flat_map(|report| &report.idempotent_tools));
     let mut calls = calls.to_vec();
     for call in &mut calls {
-        let tool = tools.iter().find(|tool| tool["name"] == call.name);
-        call.idempotent &= tool.is_some_and(is_marked);
+        call.idempotent &= marked.contains(&&call.name);
     }
-    Some(model::flow::repeatable(&calls))
+    model::flow::repeatable(&calls)
+}
+
+/// Removes the calls, in any form, for which `repeatable` is `false`.
+pub(super) fn retain<T>(calls: &mut Vec<T>, repeatable: &[bool]) {
+    let mut repeatable = repeatable.iter();
+    calls.retain(|_| repeatable.next() == Some(&true));
 }

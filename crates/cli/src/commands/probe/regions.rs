@@ -164,12 +164,7 @@ impl Session<'_> {
             .map_or(wait::INTERVAL, model::Period::duration);
         let mut tally = wait::Tally::new(limit, pause, args.consecutive);
         let mut last = None;
-        let calls = self.request.body.spec.get("calls").cloned();
         let end = loop {
-            // The agents' reports do not say which tools the server marks as safe to repeat.
-            let calls = calls.clone().filter(|_| tally.is_next_complete());
-            let calls = calls.unwrap_or_else(|| serde_json::json!([]));
-            self.request.body.spec.insert("calls".to_owned(), calls);
             let evaluated = match self.probe_with_retries(&tally, start).await {
                 Ok(Some(evaluated)) => evaluated,
                 Ok(None) => break End::Interrupted,
@@ -183,6 +178,13 @@ impl Session<'_> {
             let observation = self.evaluator.observe(&evaluated.regional, evaluated.code);
             let result = observation.result.clone();
             let next = tally.observe(observation, start.elapsed());
+            if tally.is_next_complete() {
+                self.request.use_all_calls();
+            } else if evaluated.code == exit::HEALTHY {
+                let results = evaluated.regional.probe.results.iter();
+                self.request
+                    .use_marked_calls(results.flat_map(|it| &it.report));
+            }
             let summary = &tally.summary;
             let detail = format!(
                 "probe {}, {} s of {} s, {} of {} healthy in a row",

@@ -36,10 +36,10 @@ impl Session {
             .interval
             .map_or(wait::INTERVAL, model::Period::duration);
         let mut tally = wait::Tally::new(limit, pause, args.consecutive);
-        let mut last_complete = None;
+        let mut last_complete: Option<Document> = None;
         loop {
-            let reduced = self.prober.without_unmarked_calls();
-            let reduced = reduced.filter(|_| !tally.is_next_complete());
+            let known = last_complete.as_ref().filter(|_| !tally.is_next_complete());
+            let reduced = known.and_then(|it| self.prober.without_unmarked_calls(&it.report));
             let prober = reduced.as_ref().unwrap_or(&self.prober);
             let mut document = prober.once(&self.cancel).await;
             let report = &document.report;
@@ -64,7 +64,9 @@ impl Session {
                 }
             }
             let Next::Stop(end) = next else {
-                last_complete = reduced.map_or(Some(document), |_| last_complete);
+                if reduced.is_none() && code == exit::HEALTHY {
+                    last_complete = Some(document);
+                }
                 continue;
             };
             // The report of a pass shows every call. A stream has already shown that one.

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::probes::ProbeRequest;
-use model::Period;
 use model::internal::{UrlSecrets, Usage};
-use model::monitor::Secret;
+use model::monitor::{CallSpec, Secret};
+use model::{Period, Report};
 use probe::internal::Template;
+use serde_json::Value;
 
 use super::super::args::{Args, UsageError};
-use super::super::{Error, definition, dialer, headers};
+use super::super::{Error, definition, dialer, headers, marked_calls};
 use super::COORDINATOR_OVERHEAD;
 
 /// Maximum duration of a probe from the mesh.
@@ -26,6 +27,9 @@ pub(in crate::commands::probe) struct Request {
     pub(super) time: Duration,
     /// What is hidden in the results.
     pub(super) secrets: UrlSecrets,
+    pub(super) calls: Vec<CallSpec>,
+    /// The same calls as the body has them.
+    pub(super) written_calls: Vec<Value>,
 }
 
 impl Request {
@@ -60,11 +64,29 @@ impl Request {
             spec: definition.written(),
         };
         let secrets = UrlSecrets::of_probe(&definition);
+        let written_calls = body.spec.get("calls").and_then(Value::as_array);
         Ok(Self {
+            calls: definition.calls.clone(),
+            written_calls: written_calls.cloned().unwrap_or_default(),
             body,
             time,
             secrets,
         })
+    }
+
+    pub(super) fn use_all_calls(&mut self) {
+        self.set_calls(self.written_calls.clone());
+    }
+
+    /// Keeps only the calls that `reports` show as safe to repeat.
+    pub(super) fn use_marked_calls<'a>(&mut self, reports: impl Iterator<Item = &'a Report>) {
+        let mut calls = self.written_calls.clone();
+        marked_calls::retain(&mut calls, &marked_calls::repeatable(&self.calls, reports));
+        self.set_calls(calls);
+    }
+
+    fn set_calls(&mut self, calls: Vec<Value>) {
+        self.body.spec.insert("calls".to_owned(), calls.into());
     }
 }
 

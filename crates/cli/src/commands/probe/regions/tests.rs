@@ -60,6 +60,8 @@ async fn wait_for(limit: u64, responses: Vec<String>) -> Result<Option<(Regional
     let mut session = Session {
         api: &api,
         request: Request {
+            calls: Vec::new(),
+            written_calls: Vec::new(),
             secrets: model::internal::UrlSecrets::default(),
             body: sample::parse(&json!({})),
             time: Duration::from_secs(30),
