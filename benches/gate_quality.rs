@@ -49,19 +49,15 @@ fn main() -> anyhow::Result<ExitCode> {
 fn print_series(seeds: &Range<u64>) -> ExitCode {
     println!("| Rollout | Server's version | {} |", Rates::HEADINGS);
     println!("|---|---|---|---|---|---|");
-    let (mut visible, mut all) = (Rates::default(), Rates::default());
+    let mut all = Rates::default();
     for practice in Practice::all() {
         let rates = Rates::of(practice, seeds.clone());
         println!("| {practice} | {rates} |");
         all.merge(rates);
-        if practice.shows_rollouts() {
-            visible.merge(rates);
-        }
     }
 
-    println!("| All but the last two | | {visible} |");
     println!("| All | | {all} |");
-    if visible.meets_targets() {
+    if all.meets_targets() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

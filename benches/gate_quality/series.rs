@@ -33,12 +33,6 @@ impl Practice {
             })
         })
     }
-
-    /// Returns whether the markers or the server's version show when a rollout begins and ends.
-    /// Otherwise no probe can be attributed to a release, and the targets do not apply.
-    pub(crate) const fn shows_rollouts(self) -> bool {
-        self.has_changing_version || self.pipeline.records_rollouts()
-    }
 }
 
 impl fmt::Display for Practice {

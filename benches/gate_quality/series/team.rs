@@ -54,10 +54,6 @@ impl Pipeline {
         }
     }
 
-    pub(super) const fn records_rollouts(self) -> bool {
-        matches!(self, Self::Instant | Self::Rolling | Self::Stepped)
-    }
-
     fn rollout_time(self, rng: &mut Rng) -> Ms {
         match self {
             Self::Instant | Self::Stepped => 0,

@@ -140,6 +140,10 @@ pub struct Deploy {
     pub result: Lenient<DeployResult>,
     /// When the deploy happened.
     pub at: Time,
+    /// Whether the deploy was recorded as `running`, so that `at` is the start of its rollout. Absent
+    /// if it was not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_running: bool,
     /// Identifies the deploy in repeated requests.
     pub key: String,
     /// The source revision.
@@ -165,6 +169,7 @@ impl Deploy {
             kind: DeployKind::Deploy.into(),
             result: DeployResult::Succeeded.into(),
             at,
+            was_running: false,
             key: format!("deploy:{version}"),
             revision: None,
             actor: None,

@@ -107,6 +107,10 @@ pub struct GateBaseline {
     pub from: Time,
     /// When its last probe started.
     pub until: Time,
+    /// The time before the deploy that was left out, in milliseconds, because its slow or failed probes
+    /// may be those of the gated release. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_out_ms: Option<u64>,
 }
 
 /// One agent's latency during a gate.

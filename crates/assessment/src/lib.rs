@@ -11,6 +11,7 @@ mod concern;
 mod episode;
 mod grade;
 mod impact;
+mod own_error;
 mod place;
 mod release;
 mod rollout;
@@ -34,6 +35,7 @@ pub mod internal {
     pub use crate::episode::{Closure, first_failure};
     pub use crate::grade::Grade;
     pub use crate::impact::{Alert, Impact, Response, Service};
+    pub use crate::own_error::is_own_error;
     pub use crate::place::{
         affected_places, edges, incident_place, place_name, regional_sides, sides,
         unaffected_places, uplink_agent, uplink_scope,

@@ -282,9 +282,17 @@ impl Participant {
 /// Returns the duration above which an agent's probe is slow.
 pub(crate) fn slow_limit(baseline_p95: Option<Duration>, spec: &GateSpec) -> Option<Duration> {
     let factor = spec.p95_factor.unwrap_or(DEFAULT_P95_FACTOR);
-    let from_baseline = |p95: Duration| p95.mul_f64(factor).max(p95 + MIN_SLOWDOWN);
     let fixed = spec.max_p95.map(model::Period::duration);
-    fixed.or_else(|| baseline_p95.map(from_baseline))
+    fixed.or_else(|| baseline_p95.map(|p95| limit_above(p95, factor)))
+}
+
+/// Returns the duration that the default rules call slow in comparison with `usual`.
+pub(crate) fn default_slow_limit(usual: Duration) -> Duration {
+    limit_above(usual, DEFAULT_P95_FACTOR)
+}
+
+fn limit_above(usual: Duration, factor: f64) -> Duration {
+    usual.mul_f64(factor).max(usual + MIN_SLOWDOWN)
 }
 
 /// Returns whether two of the agents differ in both region and provider.

@@ -84,14 +84,9 @@ impl Gate {
             return Some(format!("{share}.{}", remain("Slow probes")));
         }
         if !excused.failed
-            && let Some((region, 1.0..)) = self.rollback.worst_region()
+            && let Some(reason) = self.regional_reason()
         {
-            let agents = self.agents.iter().filter(|p| p.agent.region == region);
-            let count = agents.map(|p| p.seen.failed).sum();
-            let share = text::share(count, &format!("failed in {region}"), acceptable);
-            return Some(self.with_failure(format!(
-                "{share}. The server returned errors to more than one provider there."
-            )));
+            return Some(self.with_failure(reason));
         }
         let violated = |name: &str, detail: &str| format!("The rule `{name}` failed: {detail}.");
         let mut thresholds = self

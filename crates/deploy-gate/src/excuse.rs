@@ -1,6 +1,10 @@
 //! Keeps a fault of the release that is being replaced from counting against its replacement.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use crate::Ms;
+use crate::agent::slow_limit;
 use crate::gate::Gate;
 
 /// Which kinds of bad probes something applies to.
@@ -14,6 +18,14 @@ impl Symptoms {
     pub(crate) const FAILED: Self = Self {
         failed: true,
         slow: false,
+    };
+    const SLOW: Self = Self {
+        failed: false,
+        slow: true,
+    };
+    pub(crate) const ALL: Self = Self {
+        failed: true,
+        slow: true,
     };
 }
 
@@ -35,6 +47,15 @@ impl Gate {
         }
     }
 
+    /// Starts the test of latency again at `now`, with another p95 for each agent.
+    pub(crate) fn replace_baseline(&mut self, p95s: &BTreeMap<String, Duration>, now: Ms) {
+        for participant in &mut self.agents {
+            participant.agent.baseline_p95 = p95s.get(&participant.agent.name).copied();
+            participant.slow_after = slow_limit(participant.agent.baseline_p95, &self.spec);
+        }
+        self.discard(Symptoms::SLOW, now);
+    }
+
     /// Starts the tests of some symptoms again at `now`, because the probes so far were those of
     /// another release.
     pub(crate) fn discard(&mut self, symptoms: Symptoms, now: Ms) {
@@ -43,7 +64,7 @@ impl Gate {
         }
 
         self.rollback.restart(symptoms);
-        for participant in &mut self.agents {
+        for participant in self.agents.iter_mut().chain(&mut self.excused_agents) {
             participant.discard(symptoms);
         }
         for threshold in &mut self.thresholds {

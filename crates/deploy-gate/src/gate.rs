@@ -1,5 +1,7 @@
 //! The state machine of one gate.
 
+use std::collections::BTreeMap;
+
 use api_types::gate_evidence::{ConditionState, Decision};
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
@@ -10,6 +12,7 @@ use crate::excuse::Excuse;
 use crate::former_versions::FormerVersions;
 use crate::rollback::RollbackTests;
 use crate::schedule::Schedule;
+use crate::statistics::Count;
 use crate::thresholds::Threshold;
 use crate::{Ms, ms};
 
@@ -31,6 +34,11 @@ pub struct Gate {
     pub(crate) unheard_agents: Vec<String>,
     pub(crate) warmup_until: Ms,
     pub(crate) agents: Vec<Participant>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) excused_agents: Vec<Participant>,
+    /// The server's own errors in each agent's baseline.
+    #[serde(default)]
+    pub(crate) usual_errors: BTreeMap<String, Count>,
     pub(crate) uncounted: u64,
     /// Whether the gate decides without independent agents, because the monitor has none.
     #[serde(default)]
@@ -78,6 +86,8 @@ impl Gate {
             unheard_agents: Vec::new(),
             warmup_until,
             agents: Vec::new(),
+            excused_agents: Vec::new(),
+            usual_errors: BTreeMap::new(),
             uncounted: 0,
             is_weak: false,
             usual_refusals: 0.0,
@@ -134,13 +144,22 @@ impl Gate {
         if !self.is_running() || probe.started < self.warmup_until {
             return;
         }
-        let Some(participant) = self.agents.iter_mut().find(|p| p.agent.name == agent) else {
-            return;
-        };
         let result = if may_vote {
             probe.result
         } else {
             ProbeResult::Uncounted
+        };
+        let is_named = |it: &&mut Participant| it.agent.name == agent;
+        let is_answer = matches!(result, ProbeResult::Ok(_) | ProbeResult::ServerError);
+        let mut known = self.agents.iter_mut().chain(&mut self.excused_agents);
+        if let Some(answered) = known.find(is_named).filter(|_| is_answer) {
+            self.rollback.add_answered(&answered.agent);
+        }
+        if let Some(excused) = self.excused_agents.iter_mut().find(is_named) {
+            excused.record(result, probe.started);
+        }
+        let Some(participant) = self.agents.iter_mut().find(is_named) else {
+            return;
         };
         let Some(sample) = participant.record(result, probe.started) else {
             self.uncounted += 1;
@@ -230,6 +249,7 @@ impl Gate {
             former_versions: std::mem::take(&mut self.former_versions),
             conditions: std::mem::take(&mut self.conditions),
             usual_refusals: self.usual_refusals,
+            usual_errors: std::mem::take(&mut self.usual_errors),
             ..Self::new(self.spec.clone(), self.expect_version.take(), now)
         };
     }
@@ -269,35 +289,6 @@ impl Gate {
         if let Some(reason) = self.rollback_reason() {
             self.decide(Decision::Rollback, reason, now);
         }
-    }
-
-    fn run_tests(&mut self, now: Ms) {
-        self.now = self.now.max(now);
-        if self.now >= self.round_end {
-            self.run_round();
-        }
-        for threshold in &mut self.thresholds {
-            threshold.slide(self.now.saturating_sub(self.warmup_until));
-        }
-    }
-
-    fn run_round(&mut self) {
-        let interval = self.schedule.interval;
-        // Rounds that passed without a call are skipped.
-        self.round_end += ((self.now - self.round_end) / interval + 1) * interval;
-        // Half of the stake is spread over the rounds. An armed gate divides it between its phases.
-        let (timeout, armed_for) = (self.spec.effective_timeout(), self.spec.armed_for);
-        // The stake is used up when the original timeout passes, even if the timeout has grown.
-        let is_late = self.now > self.warmup_until + ms(timeout);
-        let (stake, span) = match armed_for {
-            _ if is_late && self.decision == Decision::Pending => (0.0, timeout),
-            None => (0.5, timeout),
-            Some(_) if self.decision == Decision::Pending => (0.25, timeout),
-            Some(period) => (0.25, period.duration()),
-        };
-        let stake = stake / ms(span).div_ceil(interval).max(1) as f64;
-        let acceptable = self.error_shares().acceptable;
-        self.rollback.run_round(&mut self.agents, acceptable, stake);
     }
 
     /// Promotes if nothing is missing, and gives up if waiting cannot help.

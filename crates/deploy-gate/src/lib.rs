@@ -7,8 +7,8 @@
 //! continues after a restart.
 //!
 //! Invariants:
-//! - The statistical tests cannot roll back on the probes of one provider alone, unless the
-//!   monitor has no independent agents and accepts weak evidence.
+//! - Slowness and failures without an answer cannot roll back on the probes of one provider alone,
+//!   unless the monitor has no independent agents and accepts weak evidence.
 //! - Missing evidence never counts towards a promotion, and refused probes count against it.
 //! - A decision is final, except that an armed gate can replace `promote` with `rollback`.
 
@@ -22,7 +22,9 @@ mod gate;
 pub mod internal;
 mod missing;
 mod promotion;
+mod regional;
 mod rollback;
+mod rounds;
 mod schedule;
 mod statistics;
 mod text;

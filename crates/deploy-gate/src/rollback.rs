@@ -1,5 +1,5 @@
-//! The statistical tests that roll back. Each must hold without any one region or provider,
-//! or with weak evidence without any one agent, region or provider that leaves another agent.
+//! The statistical tests that roll back. Those of the whole fleet must hold without any one region or
+//! provider, or with weak evidence without any one agent, region or provider that leaves another agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ struct LeaveOneOut {
     all: EProcess,
     without_region: BTreeMap<String, EProcess>,
     without_provider: BTreeMap<String, EProcess>,
-    /// The agents that have reported. It is used only with weak evidence.
+    /// The agents that have reported. It is used only with weak evidence, and within a region.
     #[serde(default)]
     without_agent: BTreeMap<String, EProcess>,
     /// The region and provider of those agents.
@@ -35,6 +35,14 @@ impl LeaveOneOut {
         self.without_provider
             .entry(provider.to_owned())
             .or_insert(self.all);
+    }
+
+    fn add_agent(&mut self, agent: &Agent) {
+        self.without_agent
+            .entry(agent.name.clone())
+            .or_insert(self.all);
+        self.locations
+            .insert((agent.region.clone(), agent.provider.clone()));
     }
 
     fn restart(&mut self) {
@@ -105,7 +113,8 @@ impl LeaveOneOut {
 pub(crate) struct RollbackTests {
     failed: LeaveOneOut,
     slow: LeaveOneOut,
-    /// The test of errors that the server returned, within each region.
+    /// The test of the server's own errors in each region. It leaves an agent or a provider out only if
+    /// another one there gets answers too.
     regions: BTreeMap<String, LeaveOneOut>,
 }
 
@@ -115,18 +124,20 @@ impl RollbackTests {
             test.add_region(&agent.region);
             test.add_provider(&agent.provider);
         }
+        self.regions.entry(agent.region.clone()).or_default();
+    }
+
+    /// Adds an agent that has got an answer from the server to the test of its region.
+    pub(crate) fn add_answered(&mut self, agent: &Agent) {
         let region = self.regions.entry(agent.region.clone()).or_default();
         region.add_provider(&agent.provider);
+        region.add_agent(agent);
     }
 
     /// Adds the sets without an agent that has reported to a gate with weak evidence.
     pub(crate) fn add_weak(&mut self, agent: &Agent) {
         for test in [&mut self.failed, &mut self.slow] {
-            test.without_agent
-                .entry(agent.name.clone())
-                .or_insert(test.all);
-            test.locations
-                .insert((agent.region.clone(), agent.provider.clone()));
+            test.add_agent(agent);
         }
     }
 
@@ -141,25 +152,30 @@ impl RollbackTests {
         }
     }
 
-    /// Takes one probe from each agent and updates every test.
-    pub(crate) fn run_round(&mut self, agents: &mut [Participant], acceptable: f64, stake: f64) {
-        let counts: Vec<[Count; 3]> = agents.iter_mut().map(Participant::take_round).collect();
-        let round = |symptom: Symptom, region: Option<&str>| -> Vec<(&Agent, Count)> {
-            let all = agents.iter().zip(&counts);
-            all.map(|(participant, counts)| (&participant.agent, counts[symptom as usize]))
-                .filter(|(agent, _)| region.is_none_or(|region| agent.region == region))
-                .collect()
+    /// Takes one probe from each agent and updates every test. The `excused` agents take part only in
+    /// the tests of their regions, which have these `limits`.
+    pub(crate) fn run_round(
+        &mut self,
+        [agents, excused]: [&mut [Participant]; 2],
+        (acceptable, limits): (f64, &BTreeMap<String, f64>),
+        stake: f64,
+    ) {
+        let judged = agents.len();
+        let rounds = agents.iter_mut().chain(excused);
+        let rounds = Vec::from_iter(rounds.map(|it| (it.take_round(), &it.agent)));
+        let of = |symptom: Symptom| {
+            let counts = rounds[..judged].iter();
+            Vec::from_iter(counts.map(|(counts, agent)| (*agent, counts[symptom as usize])))
         };
-        self.failed
-            .update(&round(Symptom::Failed, None), acceptable, stake);
+        self.failed.update(&of(Symptom::Failed), acceptable, stake);
         self.slow
-            .update(&round(Symptom::Slow, None), Shares::SLOW.acceptable, stake);
+            .update(&of(Symptom::Slow), Shares::SLOW.acceptable, stake);
+
         for (region, test) in &mut self.regions {
-            test.update(
-                &round(Symptom::ServerError, Some(region)),
-                acceptable,
-                stake,
-            );
+            let own = rounds.iter().filter(|(_, agent)| agent.region == *region);
+            let errors = own.map(|(counts, agent)| (*agent, counts[Symptom::ServerError as usize]));
+            let limit = limits.get(region).copied().unwrap_or(acceptable);
+            test.update(&Vec::from_iter(errors), limit, stake);
         }
     }
 
@@ -178,7 +194,7 @@ impl RollbackTests {
         let threshold = ROLLBACK_THRESHOLD * self.regions.len() as f64;
         let regions = self.regions.iter();
         regions
-            .map(|(region, test)| (region.as_str(), test.progress(threshold)))
+            .map(|(region, test)| (region.as_str(), test.weak_progress(threshold)))
             .max_by(|a, b| a.1.total_cmp(&b.1))
     }
 }

@@ -32,6 +32,13 @@ impl Count {
     pub(crate) fn share(self) -> f64 {
         self.bad as f64 / self.probes.max(1) as f64
     }
+
+    /// Returns the share plus two standard errors, which allows for a count of few probes.
+    pub(crate) fn upper_share(self) -> f64 {
+        let share = self.share();
+        let variance = share * (1.0 - share) / self.probes.max(1) as f64;
+        (share + 2.0 * variance.sqrt()).min(1.0)
+    }
 }
 
 impl Sum for Count {
@@ -116,7 +123,8 @@ impl Default for EProcess {
 impl EProcess {
     /// Adds `stake` and bets on one round.
     pub(crate) fn update(&mut self, round: Count, acceptable: f64, stake: f64) {
-        let bet = (0.05 * round.probes as f64).min(0.5);
+        // A bad probe gains little against a high share, unless the bet is high too.
+        let bet = (acceptable.max(0.05) * round.probes as f64).min(0.5);
         let gain = (1.0 - bet + bet * round.share() / acceptable).min(MAX_GAIN);
         self.0 = ((self.0 + stake) * gain).min(MAX_E_VALUE);
     }

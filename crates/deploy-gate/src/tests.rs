@@ -340,7 +340,7 @@ fn gate_that_cannot_promote_ends_at_once_unless_a_rule_can_roll_back() {
         let mut gate = gate_with(spec, None, (0..1).map(agent));
         gate.handle_schedule(Duration::from_secs(5), &[agent(0)]);
         assert!(gate.why().contains("cannot promote"), "{}", gate.why());
-        run(&mut gate, 0..700, |_, _| ProbeResult::ServerError);
+        run(&mut gate, 0..700, |_, _| ProbeResult::NetworkError);
         let decided = (gate.decision(), gate.decided_at());
         assert_eq!(decided, (decision, Some(second * 1000)));
     }

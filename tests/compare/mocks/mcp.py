@@ -64,6 +64,8 @@ class Server:
     # An HTTP status that replaces the response to a share of the requests.
     error: int | None = None
     error_share: float = 1
+    # Selects the clients that get that status. Without it, all do.
+    gets_error: Callable[[str], bool] | None = None
     # An HTTP status that replaces the response to `initialize`, which only legacy clients send.
     legacy_error: int | None = None
     tool_fails: bool = False
@@ -204,7 +206,8 @@ class McpHandler(Handler):
             is_allowed, headers = server.limiter.take()
             if not is_allowed:
                 return self.reply(429, "Too many requests", headers)
-        if (status := server.error) and random.random() < server.error_share:
+        is_selected = not server.gets_error or server.gets_error(self.client_address[0])
+        if (status := server.error) and is_selected and random.random() < server.error_share:
             server.record_failure()
             return self.reply(status, "no healthy upstream", headers)
         if server.legacy_error and request.get("method") == "initialize":

@@ -17,6 +17,7 @@ AGENTS = (Agent("rowan", 0), Agent("yew", 0))
 
 PROMOTE = 0
 ROLLBACK = 1
+INCONCLUSIVE = 8
 
 # The seconds that a tool call takes. A busy machine does not move either across the gate's limit.
 FAST = 0.2
@@ -204,11 +205,35 @@ def hangs(scene: Scene) -> Faults:
     yield from deploy(scene, "1.1").expect(ROLLBACK, "the release")
 
 
+def begins_before_marker(scene: Scene, *, version: str, status: int) -> Faults:
+    """The slow release keeps the version 1.0. The deployed one reports `version`."""
+    promote_first_release(scene, BASELINE)
+    serve(scene, release("1.0", seconds=SLOW))
+    scene.at(scene.now() + 60)
+    serve(scene, release(version, seconds=SLOW))
+    yield from deploy(scene, "1.1").expect(status, "the release")
+
+
+def fails_in_one_region(scene: Scene, *, is_answered: bool) -> Faults:
+    promote_first_release(scene)
+    pool = release("1.1")
+
+    def is_affected(client: str) -> bool:
+        return scene.network.agent_at(client) == AGENTS[0]
+
+    if is_answered:
+        scene.server.error, scene.server.gets_error = 500, is_affected
+    else:
+        pool.latency = lambda client, step: 600 if is_affected(client) and step == "tools/list" else 0
+    serve(scene, pool)
+    yield from deploy(scene, "1.1", "--timeout 90s").expect(ROLLBACK if is_answered else INCONCLUSIVE, "the release")
+
+
 def never_answers(scene: Scene) -> Faults:
     promote_first_release(scene)
     serve(scene, release("1.1"))
     deploy(scene, "1.1").require(PROMOTE, "the second release")
-    yield from deploy(scene, "1.2").expect(PROMOTE, "the release that never answered")
+    yield from deploy(scene, "1.2", "--timeout 40s").expect(INCONCLUSIVE, "the release that never answered")
 
     serve(scene, release("1.3", ("search",)))
     broken = deploy(scene, "1.3")
@@ -297,10 +322,30 @@ STORIES = [
         "A release becomes slow in the second step of a shift, with the same revision. It is rolled back.",
         shifts_traffic,
     ),
+    story(
+        "early-release",
+        "A slow release begins a minute before its marker, and keeps the version. It is rolled back.",
+        partial(begins_before_marker, version="1.0", status=ROLLBACK),
+    ),
+    story(
+        "earlier-slowdown",
+        "The server becomes slow a minute before a release that has a new version. That is promoted.",
+        partial(begins_before_marker, version="1.1", status=PROMOTE),
+    ),
+    story(
+        "regional-errors",
+        "A release answers one of two regions with 500. It is rolled back.",
+        partial(fails_in_one_region, is_answered=True),
+    ),
+    story(
+        "regional-silence",
+        "One of two agents gets no answer after a release. The gate is inconclusive.",
+        partial(fails_in_one_region, is_answered=False),
+    ),
     story("hung-release", "The tool of a release hangs. It is rolled back.", hangs),
     story(
         "never-answered",
-        "A version never answers. It is promoted, but is not the target of the next rollback.",
+        "A version never answers, although the earlier ones did. It is inconclusive, and not the target of the next rollback.",
         never_answers,
     ),
     story(

@@ -3,10 +3,12 @@
 //! `tenures` decides which releases were accepted, `plan` turns them into periods, and `reader` asks
 //! the caller for their probes. The versions in those probes can shorten a period (`samples`).
 
+mod naming;
 mod plan;
 mod reader;
 mod replaced;
 mod samples;
+mod step;
 mod tenures;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +24,11 @@ pub use samples::PastProbe;
 pub(super) use samples::{Sample, Samples};
 
 use super::harms::usual_harms;
+use super::queue::QueuedResult;
 use super::refusals::usual_refusals;
+use super::watch::arrival::WithStep;
 use super::widgets::UsualWidgets;
-use crate::statistics::p95;
+use crate::statistics::{Count, p95};
 use crate::{MIN_BASELINE_PROBES, Ms};
 
 /// The result of a [`BaselineReader`].
@@ -38,6 +42,10 @@ pub struct Baseline {
     pub(super) replaced_lists: BTreeSet<String>,
     /// Whether the latest gate of the same release did not promote it.
     pub(super) is_retry: bool,
+    /// The versions that the server has taken with earlier deploys.
+    pub(super) outdated_versions: Vec<String>,
+    /// What the baseline would be with the step that was left out of it.
+    pub(super) with_step: Option<WithStep>,
 }
 
 impl Baseline {
@@ -45,14 +53,20 @@ impl Baseline {
     #[must_use]
     pub fn without_latencies(mut self) -> Self {
         self.usual.p95s.clear();
+        self.with_step = None;
         self
     }
 
-    /// Takes the usual probes from the baseline of another `monitor`. The tools stay those of this one.
+    /// Takes the usual probes from the baseline of another `monitor`. The tools and the errors stay
+    /// those of this one.
     #[must_use]
     pub fn with_probes_of(self, monitor: &str, other: Self) -> Self {
         Self {
-            usual: other.usual,
+            usual: Usual {
+                errors: self.usual.errors,
+                ..other.usual
+            },
+            with_step: None,
             origin: other.origin.map(|origin| GateBaseline {
                 monitor: Some(monitor.to_owned()),
                 ..origin
@@ -76,6 +90,8 @@ pub(super) struct AcceptedTools {
 pub(super) struct Usual {
     /// The p95 of each agent that has enough successes.
     pub(super) p95s: BTreeMap<String, Duration>,
+    /// The server's own errors among each agent's probes, however few those are.
+    pub(super) errors: BTreeMap<String, Count>,
     /// The share of refused probes.
     pub(super) refusals: f64,
     /// The checks that already showed a harm.
@@ -108,12 +124,23 @@ impl Usual {
             }
         }
 
+        let harms = usual_harms(&newest.probes);
+        let mut errors = BTreeMap::<String, Count>::new();
+        for probe in &newest.probes {
+            let is_error = matches!(probe.result, QueuedResult::ServerError)
+                || probe.harms.iter().any(|check| !harms.contains(check));
+            if !matches!(probe.result, QueuedResult::Uncounted) {
+                errors.entry(probe.agent.clone()).or_default().add(is_error);
+            }
+        }
+
         Self {
+            errors,
             p95s: p95s
                 .filter_map(|(agent, durations)| Some((agent.to_owned(), p95(durations)?)))
                 .collect(),
             refusals: usual_refusals(periods.iter().map(|samples| &samples.probes[..])),
-            harms: usual_harms(&newest.probes),
+            harms,
             widgets,
         }
     }

@@ -160,12 +160,21 @@ pub(super) fn describe(gate: &GateDetail) -> Vec<String> {
     let was_compared = gate.evidence.latency.is_some() || tools.is_some();
     let baseline = findings.baseline.as_ref().filter(|_| was_compared);
     let baseline = baseline.and_then(|baseline| describe_baseline(baseline, typical));
+    let left_out = findings.baseline.as_ref().and_then(|it| it.left_out_ms);
+    let step = left_out.map(|left_out| {
+        format!(
+            "The baseline leaves out its last {}, in which probes were already slow or failing, \
+             because the release may have begun before its marker.",
+            text::duration(left_out)
+        )
+    });
 
     let sentences = [
         tools,
         degraded,
         latency,
         baseline,
+        step,
         describe_versions(findings, version),
     ];
     sentences.into_iter().flatten().collect()

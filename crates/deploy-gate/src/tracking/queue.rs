@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use assessment::internal::is_own_error;
 use model::{Class, Outcome, Reason};
 use serde::{Deserialize, Serialize};
 
@@ -31,9 +32,10 @@ impl QueuedResult {
             Outcome::Inconclusive { .. } => Self::Uncounted,
             Outcome::Failed(failure) => match failure.class() {
                 Class::Refused | Class::Ours => Self::Uncounted,
-                Class::Network => Self::NetworkError,
-                _ if failure.reason.is_timeout() => Self::NetworkError,
-                Class::Http | Class::Protocol | Class::Tool | Class::Contract => Self::ServerError,
+                _ if is_own_error(failure.reason) => Self::ServerError,
+                Class::Network | Class::Http | Class::Protocol | Class::Tool | Class::Contract => {
+                    Self::NetworkError
+                }
             },
         })
     }

@@ -47,6 +47,7 @@ pub fn update_marker(marker: &mut Deploy, request: DeployRequest) {
     }
     if let Some(result) = request.result {
         marker.result = result.into();
+        marker.was_running |= result == DeployResult::Running;
     }
     for (field, value) in [
         (&mut marker.revision, request.revision),

@@ -1,5 +1,6 @@
 //! Follows one running gate: which probes are its evidence, when they have arrived, and what ends it.
 
+pub(super) mod arrival;
 mod deploy;
 mod excuses;
 mod monitor;
@@ -51,6 +52,8 @@ pub struct Watch {
     tools: tools::Tools,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     predecessor: Option<Predecessor>,
+    #[serde(default)]
+    arrival: arrival::Arrival,
     #[serde(default)]
     repair: excuses::Repair,
     /// Whether the latest gate of the same release did not promote it.
@@ -117,6 +120,7 @@ impl Watch {
             tally: Tally::default(),
             tools: tools::Tools::default(),
             predecessor: None,
+            arrival: arrival::Arrival::default(),
             repair: excuses::Repair::default(),
             is_retry: false,
             had_partial_fault: false,
@@ -159,7 +163,11 @@ impl Watch {
         self.tools.accepted = Some(baseline.tools);
         self.tools.replaced_lists = baseline.replaced_lists;
 
+        self.arrival.outdated = baseline.outdated_versions;
+        self.arrival.with_step = baseline.with_step;
+
         self.baseline = Some(usual.p95s);
+        self.core.usual_errors = usual.errors;
         self.core.usual_refusals = usual.refusals;
         self.harms.usual = usual.harms;
         self.widgets.set_baseline(&usual.widgets);
@@ -234,6 +242,7 @@ impl Watch {
             self.observe_tools(seen, now);
             self.update_excuses(now);
             self.observe_eras(seen);
+            self.await_arrival();
             self.observe_widgets(seen, now);
             self.observe_schedule(seen, now);
             self.observe_unheard_agents(seen, now);

@@ -6,6 +6,7 @@ use std::ops::Range;
 use api_types::gate_evidence::Decision;
 use assessment::internal::MAX_DEPLOY_DURATION;
 
+use super::naming::Naming;
 use super::tenures::{ACCEPTED_AFTER, Attempt, Tenures, is_promoted_by_hand};
 use crate::former_versions::without_prefix;
 use crate::tracking::{History, Watch, unix_ms};
@@ -22,6 +23,8 @@ pub(super) struct Period {
     /// The time of each attempt after its warm-up, oldest first.
     pub(super) spans: Vec<Range<Ms>>,
     pub(super) end: Ms,
+    /// Whether the next release is known to have begun only at `end`.
+    pub(super) is_end_exact: bool,
     /// The names of the release, and those that only later releases have.
     pub(super) names: BTreeSet<String>,
     pub(super) later_names: BTreeSet<String>,
@@ -83,6 +86,7 @@ pub(super) struct Plan {
     pub(super) is_return: bool,
     /// Whether the latest gate of the same release did not promote it.
     pub(super) is_retry: bool,
+    pub(super) naming: Naming,
 }
 
 impl Plan {
@@ -128,6 +132,7 @@ impl Plan {
                 .map(|tenure| (tenure.end(), tenure.names()))
                 .collect(),
             previous_gate,
+            naming: Naming::new(&tenures, history),
             is_return: tenures.is_return(own),
             is_retry: own_tenure
                 .latest_gate()
@@ -201,6 +206,7 @@ impl Planner<'_> {
             release: tenure.title(),
             spans,
             end,
+            is_end_exact: self.tenures.is_rollout_start(end),
             names,
             later_names,
             replaced_rejected_at: follows_rejected.then(|| tenure.start()),

@@ -10,6 +10,7 @@ use super::plan::{Period, Plan};
 use super::replaced::Replaced;
 use super::samples::{BASELINE_LENGTH, ListSighting, PastProbe, Run, Samples};
 use super::{AcceptedTools, Baseline, Usual, has_enough};
+use crate::tracking::watch::arrival::WithStep;
 use crate::tracking::{History, Watch};
 use crate::{Ms, text};
 
@@ -45,8 +46,12 @@ pub struct BaselineReader {
     reading: Samples,
     /// The periods that have probes, in the order of their use.
     found: Vec<(Period, Samples)>,
+    /// The first of those periods with its step, if one was left out.
+    with_step: Option<Samples>,
     /// The first period that shows the accepted tools. It need not have probes.
     tools: Option<AcceptedTools>,
+    /// The same with the new list at its end, if one was left out.
+    tools_with_step: Option<AcceptedTools>,
     undecided: Option<(Period, Samples)>,
     withdrawn: Option<(Period, Samples)>,
     replaced: Option<Replaced>,
@@ -77,7 +82,9 @@ impl BaselineReader {
             stage: Stage::Start,
             reading: Samples::default(),
             found: Vec::new(),
+            with_step: None,
             tools: None,
+            tools_with_step: None,
             undecided: None,
             withdrawn: None,
             replaced: None,
@@ -87,6 +94,9 @@ impl BaselineReader {
 
     /// Records a probe of the current range.
     pub fn handle_probe(&mut self, probe: PastProbe<'_>) {
+        if let Some(version) = probe.version {
+            self.plan.naming.add_version(version, probe.started);
+        }
         self.reading.add(probe);
     }
 
@@ -113,6 +123,9 @@ impl BaselineReader {
             }
             Stage::Undecided => {
                 self.undecided = with_own_probes(self.plan.undecided.take(), samples);
+                if let Some((period, samples)) = &mut self.undecided {
+                    samples.cut_step(period);
+                }
                 self.withdrawn_or_gap()
             }
             Stage::Withdrawn => {
@@ -142,7 +155,7 @@ impl BaselineReader {
     pub fn finish(self) -> Baseline {
         let periods = || self.found.iter().map(|(_, samples)| samples);
         let mut usual = Usual::of(&Vec::from_iter(periods()));
-        let mut source = self.found.first();
+        let (mut source, mut with_step) = (self.found.first(), self.with_step.as_ref());
 
         // A back end or an edit of the monitor may have slowed every release since the restored one ran.
         if let Some((_, withdrawn)) = &self.withdrawn {
@@ -154,7 +167,7 @@ impl BaselineReader {
             });
             if 2 * slower.count() > usual.p95s.len() {
                 usual.p95s = recent;
-                source = self.withdrawn.as_ref();
+                (source, with_step) = (self.withdrawn.as_ref(), None);
             }
         }
 
@@ -164,13 +177,23 @@ impl BaselineReader {
         {
             usual.p95s = Usual::of(&Vec::from_iter([undecided].into_iter().chain(periods()))).p95s;
             if !usual.p95s.is_empty() {
-                source = self.undecided.as_ref();
+                (source, with_step) = (self.undecided.as_ref(), None);
             }
         }
 
+        let p95s_with = |whole| {
+            let periods = [whole].into_iter().chain(periods().skip(1));
+            Usual::of(&Vec::from_iter(periods)).p95s
+        };
         Baseline {
             usual,
-            origin: source.and_then(|(period, samples)| origin(period, samples)),
+            origin: source.and_then(|(period, samples)| origin(period, samples, with_step)),
+            with_step: periods().next().map(|newest| WithStep {
+                versions: with_step.unwrap_or(newest).versions(),
+                p95s: with_step.map(p95s_with),
+                tools: self.tools_with_step,
+            }),
+            outdated_versions: self.plan.naming.followed(),
             tools: self.tools.unwrap_or_default(),
             replaced: self.replaced,
             replaced_lists: self.replaced_lists,
@@ -217,10 +240,16 @@ impl BaselineReader {
 
         let is_of_other_release = had_probes && samples.probes.is_empty();
         if self.tools.is_none() && !is_of_other_release {
-            self.tools = Some(samples.tools());
+            let earlier = samples.tools_before_new_list(&period);
+            self.tools_with_step = earlier.is_some().then(|| samples.tools());
+            self.tools = earlier.or_else(|| Some(samples.tools()));
         }
         if samples.probes.is_empty() {
             return false;
+        }
+        let with_step = self.follows_releases.then(|| samples.cut_step(&period));
+        if self.found.is_empty() {
+            self.with_step = with_step.flatten();
         }
 
         let successes = samples.successes().into_iter();
@@ -251,6 +280,7 @@ impl BaselineReader {
                 .retain(|sighting| sighting.at >= restored.until);
             self.tools = Some(restored.tools());
             self.found.insert(0, (period.clone(), restored));
+            (self.with_step, self.tools_with_step) = (None, None);
         }
 
         let sightings = samples.lists.iter().rev().take(MAX_REPLACED_SIGHTINGS);
@@ -271,7 +301,7 @@ fn with_own_probes(period: Option<Period>, mut samples: Samples) -> Option<(Peri
     Some((period, samples))
 }
 
-fn origin(period: &Period, samples: &Samples) -> Option<GateBaseline> {
+fn origin(period: &Period, samples: &Samples, with_step: Option<&Samples>) -> Option<GateBaseline> {
     let reported = samples
         .probes
         .iter()
@@ -282,6 +312,7 @@ fn origin(period: &Period, samples: &Samples) -> Option<GateBaseline> {
         monitor: None,
         from: Time::from_unix_ms(samples.probes.first()?.started),
         until: Time::from_unix_ms(samples.probes.last()?.started),
+        left_out_ms: with_step.map(|whole| whole.until - samples.until),
     })
 }
 

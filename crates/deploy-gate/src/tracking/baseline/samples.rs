@@ -8,8 +8,8 @@ use std::time::Duration;
 use model::internal::WidgetReport;
 use model::{CheckId, Outcome};
 
-use super::AcceptedTools;
 use super::plan::Period;
+use super::{AcceptedTools, step};
 use crate::Ms;
 use crate::former_versions::without_prefix;
 use crate::tracking::harms::harmful_checks;
@@ -18,7 +18,7 @@ use crate::tracking::queue::QueuedResult;
 /// The longest part of a period that a baseline uses.
 pub(super) const BASELINE_LENGTH: Ms = 3 * 3_600_000;
 /// A version that has answered alone for this long is a release without a marker, and not a rollout.
-const MAX_MARKER_DELAY: Ms = 30 * 60_000;
+pub(super) const MAX_MARKER_DELAY: Ms = 30 * 60_000;
 /// A probe's requests can reach a new release a few rounds before any probe reports its version.
 const ROUNDS_BEFORE_ANSWER: usize = 2;
 /// A single tool list from that release would accept its changes, so lists need a wider margin.
@@ -189,6 +189,28 @@ impl Samples {
         self.probes.drain(..start.min(end));
     }
 
+    /// Returns whether a version or a marker shows when the release after `period` began.
+    const fn has_known_end(&self, period: &Period) -> bool {
+        period.is_end_exact || self.until < period.end
+    }
+
+    /// Returns the tools from before a new list that may be that of the release after `period`.
+    pub(super) fn tools_before_new_list(&self, period: &Period) -> Option<AcceptedTools> {
+        let start = self.probes.first()?.started;
+        let until = step::find_new_list(&self.lists, start, period.end)?;
+        (!self.has_known_end(period)).then(|| self.tools_until(until))
+    }
+
+    /// Drops a step that may be the release after `period`. Returns the samples with the step.
+    pub(super) fn cut_step(&mut self, period: &Period) -> Option<Self> {
+        let start = step::find(&self.probes, period.end);
+        let start = start.filter(|_| !self.has_known_end(period))?;
+        let whole = self.clone();
+        self.until = self.probes[start].started;
+        self.probes.truncate(start);
+        Some(whole)
+    }
+
     pub(super) fn keep_last_hours(&mut self) {
         let from = self.until.saturating_sub(BASELINE_LENGTH);
         self.probes.retain(|probe| probe.started >= from);
@@ -217,17 +239,21 @@ impl Samples {
     /// Returns the list that over three quarters of the last minutes' probes saw. A list that
     /// alternates with another may be that of the next release.
     pub(super) fn tools(&self) -> AcceptedTools {
+        self.tools_until(self.until)
+    }
+
+    fn tools_until(&self, until: Ms) -> AcceptedTools {
         let mut sightings = self
             .lists
             .iter()
-            .filter(|sighting| sighting.at < self.until)
+            .filter(|sighting| sighting.at < until)
             .peekable();
         let mut current = BTreeMap::<&str, &str>::new();
         let mut seen = Vec::new();
         for probe in self
             .probes
             .iter()
-            .filter(|probe| probe.started + STEADY_TIME >= self.until)
+            .filter(|probe| (until.saturating_sub(STEADY_TIME)..until).contains(&probe.started))
         {
             while let Some(sighting) = sightings.next_if(|sighting| sighting.at <= probe.started) {
                 current.insert(&sighting.agent, &sighting.fingerprint);
@@ -244,7 +270,7 @@ impl Samples {
         let mut same_lists = seen.chunk_by(|one, next| one == next);
         let steady = same_lists.find(|same| 4 * same.len() > 3 * seen.len());
         AcceptedTools {
-            until: self.until,
+            until,
             list: steady.map(|same| same[0].to_owned()),
         }
     }

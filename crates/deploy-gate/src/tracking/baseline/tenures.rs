@@ -154,6 +154,25 @@ impl<'a> Tenure<'a> {
         names.map(str::to_owned).collect()
     }
 
+    /// Returns those names of the release that are of the same source and kind as one of `other`.
+    pub(super) fn names_like(&self, other: &Self) -> BTreeSet<String> {
+        let source = |attempt: &Attempt<'a>| attempt.marker.and_then(controller);
+        let Some(other) = other.attempts.last() else {
+            return BTreeSet::new();
+        };
+        let attempts = self.attempts.iter();
+        let names = attempts
+            .filter(|attempt| source(attempt) == source(other))
+            .flat_map(|attempt| {
+                let (own, other) = (attempt.name, other.name);
+                [
+                    other.version.and(own.version),
+                    other.revision.and(own.revision),
+                ]
+            });
+        names.flatten().cloned().collect()
+    }
+
     pub(super) fn is_same_release(&self, other: &Self) -> bool {
         other
             .attempts
@@ -206,6 +225,12 @@ impl<'a> Tenures<'a> {
             }
         }
         Self(tenures)
+    }
+
+    /// Returns whether a marker that was recorded as `running` shows that a rollout began at this time.
+    pub(super) fn is_rollout_start(&self, at: Ms) -> bool {
+        let mut attempts = self.0.iter().flat_map(|tenure| &tenure.attempts);
+        attempts.any(|it| it.start == at && it.marker.is_some_and(|marker| marker.was_running))
     }
 
     /// Returns the index of the previous tenure of the release at `index`.

@@ -1,5 +1,6 @@
 //! Gates over a series of releases, with the default rules and two agents.
 
+mod arrivals;
 mod baselines;
 mod findings;
 mod replacements;

@@ -70,6 +70,11 @@ impl Watch {
 
     /// Adds the agents that report and may vote, and notes the versions that they see.
     pub(super) fn add_agents(&mut self, seen: &Observation) {
+        for state in &seen.agents {
+            if self.gate.excluded_agents.contains(&state.name) {
+                self.core.add_excused_agent(state.agent());
+            }
+        }
         for state in self.included(seen) {
             let name = &state.name;
             let newest = self.queue.iter().rfind(|probe| probe.agent == *name);
@@ -122,6 +127,9 @@ impl Watch {
                 .iter()
                 .any(|state| state.name == *agent && state.may_vote);
             let at = if is_backlog { started } else { now };
+            if let Some(version) = &version {
+                self.observe_arrival(version, at);
+            }
             let probe = Probe {
                 started,
                 result,

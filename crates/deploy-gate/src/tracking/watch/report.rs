@@ -45,7 +45,8 @@ impl Watch {
         if !gate.excluded_agents.is_empty() {
             let agents = names(&gate.excluded_agents, "agents");
             sentences.push(format!(
-                "The gate ignores {agents}, whose probes already failed before the deploy."
+                "The gate ignores {agents}, whose probes already failed before the deploy, except for new \
+                 errors from the server."
             ));
         }
         if decision == Decision::Promote && !self.core.unheard_agents.is_empty() {

@@ -278,3 +278,34 @@ fn waiting_for_a_disconnected_agent_does_not_delay_a_rollback_for_an_outage() {
     let gate = run.run(ONE, 20..21, |_, _| fails(true));
     assert_eq!(gate.decision, Rollback, "{}", gate.why);
 }
+
+#[test]
+fn one_region_rolls_back_for_errors_of_the_server_that_its_baseline_lacks() {
+    // The baseline's probes and its first failing one, the failure, and whether the agent is excluded.
+    for (probes, failing_from, reason, is_excluded, decision) in [
+        (180, 180, Reason::Server5xx, false, Rollback),
+        (3, 3, Reason::Upstream5xx, false, Rollback),
+        (180, 176, Reason::Server5xx, true, Rollback),
+        (180, 150, Reason::Server5xx, true, Rollback),
+        (180, 0, Reason::Server5xx, true, Promote),
+        (3, 0, Reason::Server5xx, true, Promote),
+        (180, 0, Reason::Server5xx, false, Inconclusive),
+        (180, 176, Reason::TcpTimeout, true, Promote),
+        (180, 180, Reason::TcpTimeout, false, Inconclusive),
+        (180, 180, Reason::HttpConnClosed, false, Inconclusive),
+        (180, 180, Reason::HttpTimeoutHeaders, false, Inconclusive),
+    ] {
+        let mut run = with_defaults();
+        if is_excluded {
+            run.watch.gate.excluded_agents.push(PAIR[0].into());
+        }
+        set_baseline(&mut run, probes, |agent, at| {
+            when(agent == PAIR[0] && at >= failing_from, reason)
+        });
+
+        let gate = run.run(PAIR, 0..700, |agent, _| when(agent == PAIR[0], reason));
+        let case = format!("{failing_from} of {probes}, {reason}: {}", gate.why);
+        assert_eq!(gate.decision, decision, "{case}");
+        assert_eq!(gate.why.contains("or its CDN"), decision == Rollback);
+    }
+}

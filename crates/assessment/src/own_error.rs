@@ -1,0 +1,18 @@
+//! Tells the server's own errors from failures that an agent's path can cause.
+
+use model::{Class, Reason};
+
+/// Returns whether a failure is a complete answer from the server or its CDN, such as a 502 or a failed
+/// call. Users in the agent's region get it too.
+#[must_use]
+pub const fn is_own_error(reason: Reason) -> bool {
+    let is_incomplete = reason.is_timeout()
+        || matches!(
+            reason,
+            Reason::HttpConnClosed | Reason::HttpProtocol | Reason::McpSseNoResponse
+        );
+    match reason.class() {
+        Class::Http | Class::Protocol | Class::Tool | Class::Contract => !is_incomplete,
+        Class::Network | Class::Refused | Class::Ours => false,
+    }
+}
