@@ -36,9 +36,9 @@ pub struct Gate {
     pub(crate) agents: Vec<Participant>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) excused_agents: Vec<Participant>,
-    /// The server's own errors in each agent's baseline.
+    /// The server's own errors in each agent's baseline. `None` in a gate that release 0.10.0 started.
     #[serde(default)]
-    pub(crate) usual_errors: BTreeMap<String, Count>,
+    pub(crate) usual_errors: Option<BTreeMap<String, Count>>,
     pub(crate) uncounted: u64,
     /// Whether the gate decides without independent agents, because the monitor has none.
     #[serde(default)]
@@ -87,7 +87,7 @@ impl Gate {
             warmup_until,
             agents: Vec::new(),
             excused_agents: Vec::new(),
-            usual_errors: BTreeMap::new(),
+            usual_errors: Some(BTreeMap::new()),
             uncounted: 0,
             is_weak: false,
             usual_refusals: 0.0,

@@ -22,6 +22,8 @@ impl Gate {
     /// Returns the share of the server's own errors that each region may have.
     pub(crate) fn regional_limits(&self) -> BTreeMap<String, f64> {
         let acceptable = self.error_shares().acceptable;
+        // No error is known to be new if the baseline's were not counted.
+        let acceptable = self.usual_errors.as_ref().map_or(1.0, |_| acceptable);
         let limit = |region: &String| self.usual_errors_in(region).upper_share().max(acceptable);
         let regions = self.all_agents().map(|it| &it.agent.region);
         regions.map(|it| (it.clone(), limit(it))).collect()
@@ -37,19 +39,27 @@ impl Gate {
         let symptom = format!("failed in {region}");
         let share = text::share(count, &symptom, self.error_shares().acceptable);
         let before = match self.usual_errors_in(region) {
-            Count { probes: 0, .. } => String::new(),
+            Count { probes: 0, .. } => format!("There is no baseline for {region}."),
             Count { probes, bad } => {
-                format!(" In the baseline, {bad} of {probes} probes there did.")
+                format!("In the baseline, {bad} of {probes} probes there failed.")
             }
         };
         Some(format!(
-            "{share}, and got errors from the server or its CDN.{before}"
+            "{share}. The errors came from the server or its CDN. {before}"
         ))
+    }
+
+    /// Starts the tests of the regions again if their baseline changes.
+    pub(crate) fn replace_usual_errors(&mut self, errors: BTreeMap<String, Count>) {
+        if self.usual_errors.as_ref() != Some(&errors) {
+            self.usual_errors = Some(errors);
+            self.rollback.restart_regions();
+        }
     }
 
     fn usual_errors_in(&self, region: &str) -> Count {
         let agents = self.all_agents().filter(|it| it.agent.region == region);
-        let usual = agents.filter_map(|it| self.usual_errors.get(&it.agent.name));
+        let usual = agents.filter_map(|it| self.usual_errors.as_ref()?.get(&it.agent.name));
         usual.copied().sum()
     }
 

@@ -145,11 +145,15 @@ impl RollbackTests {
     pub(crate) fn restart(&mut self, symptoms: Symptoms) {
         if symptoms.failed {
             self.failed.restart();
-            self.regions.values_mut().for_each(LeaveOneOut::restart);
+            self.restart_regions();
         }
         if symptoms.slow {
             self.slow.restart();
         }
+    }
+
+    pub(crate) fn restart_regions(&mut self) {
+        self.regions.values_mut().for_each(LeaveOneOut::restart);
     }
 
     /// Takes one probe from each agent and updates every test. The `excused` agents take part only in

@@ -3,6 +3,7 @@
 //! `tenures` decides which releases were accepted, `plan` turns them into periods, and `reader` asks
 //! the caller for their probes. The versions in those probes can shorten a period (`samples`).
 
+mod errors;
 mod naming;
 mod plan;
 mod reader;
@@ -18,17 +19,17 @@ use api_types::internal::GateBaseline;
 use model::CheckId;
 use serde::{Deserialize, Serialize};
 
+pub(super) use errors::Errors;
 pub use reader::BaselineReader;
 use replaced::Replaced;
 pub use samples::PastProbe;
 pub(super) use samples::{Sample, Samples};
 
 use super::harms::usual_harms;
-use super::queue::QueuedResult;
 use super::refusals::usual_refusals;
 use super::watch::arrival::WithStep;
 use super::widgets::UsualWidgets;
-use crate::statistics::{Count, p95};
+use crate::statistics::p95;
 use crate::{MIN_BASELINE_PROBES, Ms};
 
 /// The result of a [`BaselineReader`].
@@ -91,7 +92,7 @@ pub(super) struct Usual {
     /// The p95 of each agent that has enough successes.
     pub(super) p95s: BTreeMap<String, Duration>,
     /// The server's own errors among each agent's probes, however few those are.
-    pub(super) errors: BTreeMap<String, Count>,
+    pub(super) errors: Errors,
     /// The share of refused probes.
     pub(super) refusals: f64,
     /// The checks that already showed a harm.
@@ -102,6 +103,11 @@ pub(super) struct Usual {
 impl Usual {
     /// The first of the `periods` is the baseline. The others only make up for missing probes.
     pub(super) fn of(periods: &[&Samples]) -> Self {
+        Self::of_at_least(periods, MIN_BASELINE_PROBES)
+    }
+
+    /// Like [`Self::of`], but an agent needs only `min_probes` successes for a p95.
+    fn of_at_least(periods: &[&Samples], min_probes: u64) -> Self {
         let Some((newest, earlier)) = periods.split_first() else {
             return Self::default();
         };
@@ -114,7 +120,7 @@ impl Usual {
                 .count();
             known.extend(durations.into_iter().rev().take(missing));
         }
-        successes.retain(|_, durations| has_enough(durations.len()));
+        successes.retain(|_, durations| durations.len() as u64 >= min_probes);
         let p95s = successes.into_iter();
 
         let mut widgets = UsualWidgets::default();
@@ -125,17 +131,8 @@ impl Usual {
         }
 
         let harms = usual_harms(&newest.probes);
-        let mut errors = BTreeMap::<String, Count>::new();
-        for probe in &newest.probes {
-            let is_error = matches!(probe.result, QueuedResult::ServerError)
-                || probe.harms.iter().any(|check| !harms.contains(check));
-            if !matches!(probe.result, QueuedResult::Uncounted) {
-                errors.entry(probe.agent.clone()).or_default().add(is_error);
-            }
-        }
-
         Self {
-            errors,
+            errors: errors::overall(&newest.probes, &harms),
             p95s: p95s
                 .filter_map(|(agent, durations)| Some((agent.to_owned(), p95(durations)?)))
                 .collect(),

@@ -167,7 +167,7 @@ impl Watch {
         self.arrival.with_step = baseline.with_step;
 
         self.baseline = Some(usual.p95s);
-        self.core.usual_errors = usual.errors;
+        self.core.usual_errors = Some(usual.errors);
         self.core.usual_refusals = usual.refusals;
         self.harms.usual = usual.harms;
         self.widgets.set_baseline(&usual.widgets);

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use api_types::gate_evidence::Decision;
 
-use super::tenures::Tenures;
+use super::tenures::{Tenures, is_promoted_by_hand};
 use crate::Ms;
+use crate::former_versions::without_prefix;
 use crate::tracking::findings::is_version_of;
 use crate::tracking::{History, unix_ms};
 
@@ -43,13 +44,15 @@ impl Naming {
         };
         let (own_names, mut is_replaced) = (own.names(), false);
         for (index, tenure) in earlier.iter().enumerate().rev() {
-            let decision = tenure.latest_gate().map(|gate| &gate.decision);
+            let (gate, names) = (tenure.latest_gate(), tenure.names_like(own));
+            let decision = gate.map(|gate| &gate.decision);
             // A fix may keep the version of a rejected release. Its probes show whether it has arrived.
-            if decision.is_some_and(|it| *it == Decision::Rollback) {
+            let is_rejected = decision.is_some_and(|it| *it == Decision::Rollback);
+            if is_rejected || names.is_empty() && !gate.is_some_and(is_promoted_by_hand) {
                 continue;
             }
-            let names = tenure.names_like(own).into_iter();
-            let names = names.filter(|name| !own_names.iter().any(|it| is_version_of(name, it)));
+            let is_own = |name: &String| own_names.iter().any(|own| may_report(own, name));
+            let names = names.into_iter().filter(|name| !is_own(name));
             naming.former.extend(names.map(|name| FormerName {
                 name,
                 deployed: tenure.start(),
@@ -88,4 +91,11 @@ impl Naming {
         let followed = self.former.iter().filter(is_followed);
         followed.map(|former| former.name.clone()).collect()
     }
+}
+
+/// Returns whether the release `name` may report `version`. `git describe` calls a later commit
+/// `v1.5-3-g9f8d111`, while the server still says `1.5`.
+fn may_report(name: &str, version: &str) -> bool {
+    let rest = without_prefix(name).strip_prefix(without_prefix(version));
+    is_version_of(version, name) || rest.is_some_and(|rest| rest.starts_with('-'))
 }

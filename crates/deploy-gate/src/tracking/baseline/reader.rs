@@ -9,10 +9,10 @@ use api_types::internal::GateBaseline;
 use super::plan::{Period, Plan};
 use super::replaced::Replaced;
 use super::samples::{BASELINE_LENGTH, ListSighting, PastProbe, Run, Samples};
-use super::{AcceptedTools, Baseline, Usual, has_enough};
+use super::{AcceptedTools, Baseline, Usual, errors, has_enough, step};
 use crate::tracking::watch::arrival::WithStep;
 use crate::tracking::{History, Watch};
-use crate::{Ms, text};
+use crate::{MIN_BASELINE_PROBES, Ms, text};
 
 /// An agent repeats an unchanged version or tool list only this often, so each read begins earlier.
 const REPEAT_INTERVAL: Ms = 3_600_000;
@@ -154,8 +154,20 @@ impl BaselineReader {
     #[must_use]
     pub fn finish(self) -> Baseline {
         let periods = || self.found.iter().map(|(_, samples)| samples);
-        let mut usual = Usual::of(&Vec::from_iter(periods()));
         let (mut source, mut with_step) = (self.found.first(), self.with_step.as_ref());
+        // Latency must not go untested because a slow step was left out.
+        let min_probes = with_step.map_or(MIN_BASELINE_PROBES, |_| step::MIN_REFERENCE as u64);
+        let mut usual = Usual::of_at_least(&Vec::from_iter(periods()), min_probes);
+
+        let newest = with_step.or(periods().next());
+        let latest_errors = newest.map(|it| errors::latest(&it.probes, &usual.harms));
+        let latest_errors = latest_errors.unwrap_or_default();
+        if source
+            .zip(newest)
+            .is_some_and(|((period, _), it)| it.has_known_end(period))
+        {
+            usual.errors.clone_from(&latest_errors);
+        }
 
         // A back end or an edit of the monitor may have slowed every release since the restored one ran.
         if let Some((_, withdrawn)) = &self.withdrawn {
@@ -188,8 +200,9 @@ impl BaselineReader {
         Baseline {
             usual,
             origin: source.and_then(|(period, samples)| origin(period, samples, with_step)),
-            with_step: periods().next().map(|newest| WithStep {
-                versions: with_step.unwrap_or(newest).versions(),
+            with_step: newest.map(|newest| WithStep {
+                versions: newest.versions(),
+                errors: latest_errors,
                 p95s: with_step.map(p95s_with),
                 tools: self.tools_with_step,
             }),

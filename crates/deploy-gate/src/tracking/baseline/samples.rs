@@ -190,7 +190,7 @@ impl Samples {
     }
 
     /// Returns whether a version or a marker shows when the release after `period` began.
-    const fn has_known_end(&self, period: &Period) -> bool {
+    pub(super) const fn has_known_end(&self, period: &Period) -> bool {
         period.is_end_exact || self.until < period.end
     }
 

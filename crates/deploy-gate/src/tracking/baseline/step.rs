@@ -12,7 +12,7 @@ use crate::tracking::queue::QueuedResult;
 /// The bad probes in a row that each agent must have.
 const MIN_RUN: usize = 3;
 /// An agent's usual latency comes from the first quarter of its probes, and from at least this many.
-const MIN_REFERENCE: usize = 5;
+pub(super) const MIN_REFERENCE: usize = 5;
 /// A step reaches back over this many good probes for each bad one, because a rollout is gradual.
 const GOOD_PER_BAD: i64 = 4;
 

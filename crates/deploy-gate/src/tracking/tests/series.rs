@@ -58,6 +58,8 @@ struct Story {
     schedule: Vec<(Ms, Vec<Pool>)>,
     probes: Vec<Probe>,
     random: u64,
+    /// The agent that the server answers with errors.
+    failing_agent: Option<&'static str>,
     outage_since: Option<Ms>,
     breaking_since: Option<Ms>,
 }
@@ -71,6 +73,7 @@ impl Story {
             schedule: Vec::new(),
             probes: Vec::new(),
             random: 1,
+            failing_agent: None,
             outage_since: None,
             breaking_since: None,
         };
@@ -219,7 +222,11 @@ impl Story {
                 Reason::Forbidden,
             )
         } else {
-            when(is_dead || call == Failing, Reason::Server5xx)
+            let is_singled_out = self.failing_agent == Some(agent);
+            when(
+                is_dead || call == Failing || is_singled_out,
+                Reason::Server5xx,
+            )
         };
         Probe {
             agent,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Watch;
 use crate::excuse::Symptoms;
 use crate::former_versions::without_prefix;
-use crate::tracking::baseline::AcceptedTools;
+use crate::tracking::baseline::{AcceptedTools, Errors};
 use crate::tracking::findings::is_version_of;
 use crate::{Ms, text};
 
@@ -19,6 +19,8 @@ pub(in crate::tracking) struct WithStep {
     /// The versions that answered in it, without a leading `v`.
     pub(in crate::tracking) versions: BTreeSet<String>,
     pub(in crate::tracking) p95s: Option<BTreeMap<String, Duration>>,
+    /// The errors that each agent got at its end.
+    pub(in crate::tracking) errors: Errors,
     pub(in crate::tracking) tools: Option<AcceptedTools>,
 }
 
@@ -56,6 +58,7 @@ impl Watch {
         let Some(with_step) = self.arrival.with_step.take_if(is_new) else {
             return;
         };
+        self.core.replace_usual_errors(with_step.errors);
         self.tools.accepted = with_step.tools.or(self.tools.accepted.take());
         if let Some(p95s) = with_step.p95s {
             self.core.replace_baseline(&p95s, now);
@@ -72,8 +75,8 @@ impl Watch {
             && self.gate.expect_version.is_none()
         {
             self.core.doubts.push(format!(
-                "The server's version has followed earlier deploys, but it is still {version}, so \
-                 this release may not have arrived. If it keeps that version on purpose, run \
+                "The server reported a new version after earlier deploys, but still reports {version}, \
+                 so this release may not have arrived. If it keeps that version on purpose, run \
                  `parallax gate override {} promote --reason TEXT`.",
                 self.gate.id
             ));

@@ -42,11 +42,10 @@ impl Watch {
         }
         sentences.extend(findings::describe(gate));
 
-        if !gate.excluded_agents.is_empty() {
+        if !gate.excluded_agents.is_empty() && self.core.regional_reason().is_none() {
             let agents = names(&gate.excluded_agents, "agents");
             sentences.push(format!(
-                "The gate ignores {agents}, whose probes already failed before the deploy, except for new \
-                 errors from the server."
+                "The gate ignores {agents}, whose probes already failed before the deploy."
             ));
         }
         if decision == Decision::Promote && !self.core.unheard_agents.is_empty() {

@@ -48,6 +48,7 @@ fn missing_version_is_inconclusive_only_if_the_server_follows_the_deploys() {
 fn old_version_is_expected_after_a_change_of_configuration_or_a_repeated_deploy() {
     for marker in [
         json!({ "kind": "config", "version": "flags-42" }),
+        json!({ "version": "v1.2-3-g9f8d111" }),
         json!({ "version": "1.2", "revision": "9f8d111" }),
     ] {
         let gate = after_two_deploys(["1.1", "1.2"], true).deploy(marker);
@@ -106,8 +107,9 @@ fn slowdown_that_is_not_the_release_stays_in_the_baseline() {
         story.serve(&[("1", Fast)]);
         story.wait(3 * MINUTE);
     };
-    let cases: [(Ms, fn(&mut Story)); 4] = [
-        (31 * MINUTE, |_| {}),
+    let nothing: fn(&mut Story) = |_| {};
+    let cases = [
+        (31 * MINUTE, nothing),
         (20 * MINUTE, with_new_version),
         (20 * MINUTE, announced),
         (20 * MINUTE, ended),
@@ -131,5 +133,41 @@ fn tool_that_was_removed_just_before_the_marker_is_not_accepted() {
         story.wait(minutes * MINUTE);
         let found = story.release("2", (version, LacksTool));
         assert_eq!(found, expected, "{minutes} minutes, version {version}");
+    }
+}
+
+#[test]
+fn change_of_configuration_does_not_end_the_expectation_of_new_versions() {
+    let mut story = after_two_deploys(["1.1", "1.2"], true);
+    story.deploy(json!({ "kind": "config", "version": "flags-7" }));
+    assert_eq!(story.release("1.3", ("1.2", Fast)), Inconclusive);
+}
+
+#[test]
+fn young_monitor_still_tests_latency_without_the_step() {
+    let mut story = Story::new();
+    story.probes.clear();
+    story.wait(11 * MINUTE);
+    story.serve(&[("1", Slow)]);
+    story.wait(20 * MINUTE);
+    assert_eq!(story.release("2", ("1", Slow)), Rollback);
+}
+
+#[test]
+fn regional_errors_are_excused_if_they_are_known_to_precede_the_release() {
+    for (is_announced, version, is_blamed) in
+        [(false, "1", true), (true, "1", false), (false, "2", false)]
+    {
+        let mut story = Story::new();
+        story.failing_agent = Some(PAIR[0]);
+        story.wait(3 * MINUTE);
+        if is_announced {
+            story
+                .log
+                .mark(json!({ "version": "2", "result": "running" }));
+        }
+        story.serve(&[(version, Fast)]);
+        let gate = story.deploy(json!({ "version": "2", "result": "succeeded" }));
+        assert_eq!(decision(&gate) == Rollback, is_blamed, "{}", gate.why);
     }
 }
