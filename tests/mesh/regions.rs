@@ -172,6 +172,8 @@ async fn a_wait_repeats_only_the_calls_of_marked_tools() {
         let (code, waited) = reports_with_wait(&coordinator, &args).await;
         assert_eq!(code, 0, "{waited:#}");
         assert_eq!(server.log().methods()["tools/call"], expected);
+        assert_eq!(waited["wait"]["partial_attempts"], 5 - expected);
+        assert!(waited["results"].to_string().contains("tools_call"));
     }
 }
 

@@ -239,5 +239,11 @@ async fn a_used_up_quota_is_not_probed_before_its_reset() {
         let args = format!("verify {} --interval 1ms -o json", server.url());
         let document: Value = serde_json::from_str(&parallax(&[], &args, code).await).unwrap();
         assert_eq!(document["probe"]["wait"]["attempts"], attempts);
+        let message = document["message"].to_string();
+        assert_eq!(
+            message.contains("quota needs a pause"),
+            code != 0,
+            "{message}"
+        );
     }
 }

@@ -87,6 +87,9 @@ fn all() -> Vec<(Run, bool)> {
         elapsed_us: 10_000_000,
         streak: 1,
         consecutive: 3,
+        has_relapsed: false,
+        partial_attempts: 0,
+        refused_pause_seconds: None,
         changes: vec![Change {
             attempt: 1,
             at_us: 1,

@@ -31,6 +31,13 @@ pub(crate) struct WaitSummary {
     pub(crate) streak: u32,
     /// Number of consecutive healthy results required.
     pub(crate) consecutive: u32,
+    /// Whether a failure followed a success, which makes `consecutive` at least 20.
+    pub(crate) has_relapsed: bool,
+    /// Number of probes without the calls of tools that are not marked as read-only or idempotent.
+    pub(crate) partial_attempts: u32,
+    /// The pause in seconds that a rate limit or a quota asked for, if that ended the wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) refused_pause_seconds: Option<u64>,
     /// The first 100 changes of the result, oldest first.
     pub(crate) changes: Vec<Change>,
 }
@@ -67,6 +74,25 @@ impl WaitSummary {
             End::TimeUp => "timed out".to_owned(),
             End::Interrupted => "interrupted".to_owned(),
         };
-        format!("{end}, after {} {probes} in {seconds:.1} s", self.attempts)
+        let main = format!("{end}, after {} {probes} in {seconds:.1} s", self.attempts);
+
+        let relapse = format!("{required} were needed because a failure followed a success");
+        let partial = format!(
+            "{} of them omitted the tools that are not marked as read-only or idempotent",
+            self.partial_attempts
+        );
+        let pause = self.refused_pause_seconds.map(|seconds| {
+            format!(
+                "the server's rate limit or quota needs a pause of {seconds} s, so raise --wait or \
+                 lower --consecutive"
+            )
+        });
+        let parts = [
+            Some(main),
+            (self.partial_attempts > 0).then_some(partial),
+            self.has_relapsed.then_some(relapse),
+            pause,
+        ];
+        Vec::from_iter(parts.into_iter().flatten()).join("; ")
     }
 }

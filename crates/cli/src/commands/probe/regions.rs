@@ -163,7 +163,7 @@ impl Session<'_> {
             .interval
             .map_or(wait::INTERVAL, model::Period::duration);
         let mut tally = wait::Tally::new(limit, pause, args.consecutive);
-        let mut last = None;
+        let (mut last, mut last_complete) = (None, None);
         let end = loop {
             let evaluated = match self.probe_with_retries(&tally, start).await {
                 Ok(Some(evaluated)) => evaluated,
@@ -178,6 +178,11 @@ impl Session<'_> {
             let observation = self.evaluator.observe(&evaluated.regional, evaluated.code);
             let result = observation.result.clone();
             let next = tally.observe(observation, start.elapsed());
+            if self.request.has_all_calls() {
+                last_complete = Some((evaluated.regional.clone(), evaluated.code));
+            } else {
+                tally.summary.partial_attempts += 1;
+            }
             if tally.is_next_complete() {
                 self.request.use_all_calls();
             } else if evaluated.code == exit::HEALTHY {
@@ -210,6 +215,10 @@ impl Session<'_> {
         let mut summary = tally.summary;
         summary.end = end;
         summary.elapsed_us = wait::micros(start.elapsed());
+        // The report of a pass shows every call. A stream has already shown that one.
+        let last = last_complete
+            .filter(|_| end == End::Healthy && !self.streams)
+            .or(last);
         Ok(last.map(|(document, code)| finish_wait(document, code, summary)))
     }
 

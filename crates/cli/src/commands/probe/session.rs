@@ -46,6 +46,7 @@ impl Session {
             let code = self.prober.exit_code(report);
             let mut observation = Observation::from_report(report, code == exit::HEALTHY);
             observation.retry_after = observation.retry_after.or(document.quota_pause);
+            tally.summary.partial_attempts += u32::from(reduced.is_some());
             let mut next = tally.observe(observation, start.elapsed());
             let summary = &tally.summary;
             let seconds = start.elapsed().as_secs();

@@ -65,6 +65,9 @@ impl Tally {
                 elapsed_us: 0,
                 streak: 0,
                 consecutive,
+                has_relapsed: false,
+                partial_attempts: 0,
+                refused_pause_seconds: None,
                 changes: Vec::new(),
             },
         }
@@ -84,7 +87,7 @@ impl Tally {
             summary.streak += 1;
             self.healthy_at = Some(elapsed);
         } else if !observation.is_postponed && self.healthy_at.take().is_some() {
-            summary.streak = 0;
+            (summary.streak, summary.has_relapsed) = (0, true);
             summary.consecutive = summary.consecutive.max(AFTER_RELAPSE);
         }
         let next = self.next(&observation, elapsed);
@@ -103,6 +106,11 @@ impl Tally {
         }
         if let Next::Stop(end) = next {
             self.summary.end = end;
+            let is_limited = observation.is_healthy || observation.is_postponed;
+            let pause = observation
+                .retry_after
+                .filter(|_| end == End::TimeUp && is_limited);
+            self.summary.refused_pause_seconds = pause.map(|pause| pause.as_secs());
         }
         next
     }

@@ -135,7 +135,11 @@ fn compare_urls(args: &VerifyArgs, monitor: &Monitor) -> Result<Option<String>, 
         UrlSecrets::of_probe(spec).hide_in_url(&mut spec.url);
     }
     let (id, watched, probed) = (&monitor.id, watched.url, probed.url);
-    let difference = format!("monitor {id} watches {watched}, but the probe went to {probed}");
+    let difference = if watched == probed {
+        format!("monitor {id} watches {watched}, but the probed URL has another secret")
+    } else {
+        format!("monitor {id} watches {watched}, but the probe went to {probed}")
+    };
     if args.gate {
         return Err(Error::Usage(format!(
             "--gate: {difference}, so the gate might judge another server; pass --monitor-url with \
@@ -143,7 +147,7 @@ fn compare_urls(args: &VerifyArgs, monitor: &Monitor) -> Result<Option<String>, 
         )));
     }
     Ok(Some(format!(
-        "{difference}; it keeps its URL. If the server has moved, pass --monitor-url"
+        "{difference}; it keeps its URL. To change it, pass --monitor-url"
     )))
 }
 

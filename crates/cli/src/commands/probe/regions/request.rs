@@ -74,6 +74,11 @@ impl Request {
         })
     }
 
+    pub(super) fn has_all_calls(&self) -> bool {
+        let calls = self.body.spec.get("calls").and_then(Value::as_array);
+        calls.map_or(0, Vec::len) == self.written_calls.len()
+    }
+
     pub(super) fn use_all_calls(&mut self) {
         self.set_calls(self.written_calls.clone());
     }
