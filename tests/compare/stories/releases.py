@@ -233,7 +233,7 @@ def never_answers(scene: Scene) -> Faults:
     promote_first_release(scene)
     serve(scene, release("1.1"))
     deploy(scene, "1.1").require(PROMOTE, "the second release")
-    yield from deploy(scene, "1.2", "--timeout 40s").expect(INCONCLUSIVE, "the release that never answered")
+    yield from deploy(scene, "1.2", "--timeout 120s").expect(INCONCLUSIVE, "the release that never answered")
 
     serve(scene, release("1.3", ("search",)))
     broken = deploy(scene, "1.3")
