@@ -115,7 +115,7 @@ pub struct SloFigures {
     pub failed: u64,
     /// Number of probes that succeeded but exceeded the latency limit.
     pub slow: u64,
-    /// The share of good probes, in percent. Null if no probe was counted.
+    /// The share of good probes, in percent. Each probe weighs as much as its interval. Null if no probe was counted.
     pub indicator: Option<f64>,
     /// The share of the error budget that is left: 1 if none was spent, and negative if it was
     /// overspent. Null if no probe was counted.

@@ -22,7 +22,7 @@ use api_types::slos::{BurnAlert, CheckedSlo, SloStatus};
 use parking_lot::Mutex;
 use slo::internal::{Alerts, Staleness, is_countable, staleness};
 use slo::{Month, Series};
-use store::{DynStore, Store as _, StoreError};
+use store::{DynStore, EntryValue, Store as _, StoreError};
 use verdict::Ms;
 
 pub(crate) use counter::Counter;
@@ -66,6 +66,8 @@ struct State {
     watermark: Watermark,
     /// The history from the store, until the counter takes it.
     stored_votes: VoteHistory,
+    /// See [`storage::Stored::upgrades`]. The counter takes them too.
+    upgrades: Vec<EntryValue>,
 }
 
 /// The state of one SLO.
@@ -117,6 +119,7 @@ impl Slos {
             slos: stored.slos,
             watermark,
             stored_votes: stored.votes,
+            upgrades: stored.upgrades,
         };
         Ok(Self {
             sources,

@@ -1,4 +1,4 @@
-//! The indicator and the error budget.
+//! The indicator and the error budget, in which each probe weighs as much as its interval.
 
 use api_types::Time;
 use api_types::slos::{BudgetPoint, SloFigures};
@@ -30,7 +30,7 @@ impl Objective {
     #[must_use]
     pub fn burn_down(self, series: &Series, now: u64) -> Vec<BudgetPoint> {
         let length = self.window_seconds();
-        let total = series.last(length, now).total();
+        let total = series.last(length, now).weights.total();
         let oldest = Level::Hour.start(now.saturating_sub(length));
         let mut hours = series.range(Level::Hour, oldest..now + 1);
         let Some((first, _)) = hours.find(|(_, counts)| counts.total() > 0) else {
@@ -49,7 +49,7 @@ impl Objective {
         let (mut start, mut bad) = (first, 0);
         while start <= now {
             let end = (start + step).min(now + 1);
-            bad += series.sum(Level::Hour, start..end).bad();
+            bad += series.sum(Level::Hour, start..end).weights.bad;
             points.push(point(end, bad));
             start = end;
         }
@@ -58,17 +58,18 @@ impl Objective {
 
     /// Returns the figures of a period of `length` seconds.
     pub(crate) fn figures(self, counts: &Counts, length: u64) -> SloFigures {
-        let total = counts.total();
+        let weights = counts.weights;
+        let total = weights.total();
         let budget_minutes = (length / MINUTE) as f64 * self.allowed_share();
         // A short sample says nothing about the rest of the period.
         let measured_budget = counts.measured.min(length / MINUTE) as f64 * self.allowed_share();
-        let remaining = self.burn_rate(counts.bad(), total).map(|rate| 1.0 - rate);
+        let remaining = self.burn_rate(weights.bad, total).map(|rate| 1.0 - rate);
         SloFigures {
-            total,
+            total: counts.total(),
             good: counts.good,
             failed: counts.failed,
             slow: counts.slow,
-            indicator: (total > 0).then(|| round(100.0 * counts.good as f64 / total as f64)),
+            indicator: (total > 0).then(|| round(100.0 * weights.good as f64 / total as f64)),
             budget_remaining: remaining.map(round),
             budget_minutes: round(budget_minutes),
             budget_remaining_minutes: remaining.map(|share| round(share * measured_budget)),

@@ -14,6 +14,8 @@ pub struct CountedFailure {
     region: String,
     provider: String,
     slots: u64,
+    /// In seconds. Releases up to 0.10.0 do not store it.
+    interval: Option<u64>,
     may_alert: bool,
     is_excluded: bool,
 }
@@ -27,6 +29,7 @@ impl CountedFailure {
             region: probe.witness.region.clone(),
             provider: probe.witness.provider.clone(),
             slots: timing.slots(probe),
+            interval: Some(timing.interval),
             may_alert: timing.may_alert(probe),
             is_excluded: false,
         }
@@ -76,6 +79,9 @@ impl CountedFailure {
         };
 
         let without_alert = self.slots.saturating_sub(self.may_alert.into());
+        let mean_interval = bucket.weights.total() / bucket.total().max(1);
+        let weight = self.slots * self.interval.unwrap_or(mean_interval);
+        bucket.weights.bad = shifted(bucket.weights.bad, weight);
         bucket.failed = shifted(bucket.failed, self.slots);
         bucket.paged = shifted(bucket.paged, without_alert);
         bucket.paged_bad = shifted(bucket.paged_bad, without_alert);

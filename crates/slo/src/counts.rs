@@ -89,6 +89,19 @@ impl BadMonitors {
     }
 }
 
+/// The summed intervals of the good and the bad probes, in seconds. This is a stored format.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Weights {
+    pub(crate) good: u64,
+    pub(crate) bad: u64,
+}
+
+impl Weights {
+    pub(crate) const fn total(self) -> u64 {
+        self.good + self.bad
+    }
+}
+
 /// The probes of one period. This is a stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -96,6 +109,8 @@ pub struct Counts {
     pub(crate) good: u64,
     pub(crate) failed: u64,
     pub(crate) slow: u64,
+    /// Releases up to 0.10.0 do not store them. See [`Series::weigh`](crate::Series::weigh).
+    pub(crate) weights: Weights,
     pub(crate) excluded: SloExclusions,
     /// The counted slots that cause no alert, such as those of an outage, and the bad ones among them.
     pub(crate) paged: u64,
@@ -124,6 +139,10 @@ impl Counts {
         self.good + self.bad()
     }
 
+    pub(crate) const fn lacks_weights(&self) -> bool {
+        self.total() > 0 && self.weights.total() == 0
+    }
+
     /// Returns the bad and the counted probes outside outages.
     pub(crate) const fn beside_outages(&self) -> (u64, u64) {
         (
@@ -138,6 +157,8 @@ impl Counts {
         self.good += other.good;
         self.failed += other.failed;
         self.slow += other.slow;
+        self.weights.good += other.weights.good;
+        self.weights.bad += other.weights.bad;
         self.excluded.maintenance += other.excluded.maintenance;
         self.excluded.inconclusive += other.excluded.inconclusive;
         self.excluded.blocked += other.excluded.blocked;

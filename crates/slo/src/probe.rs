@@ -51,17 +51,17 @@ pub struct Criteria {
 }
 
 impl Criteria {
-    /// Adds a probe to `counts`. Returns `true` if the probe is bad.
+    /// Adds a probe with an interval of one minute to `counts`. Returns `true` if the probe is bad.
     pub fn count(self, probe: &Probe, counts: &mut Counts) -> bool {
         if let Some(cause) = self.exclusion(probe, counts) {
             *cause += 1;
             return false;
         }
-        self.add(probe, probe.period != Period::PagedOutage, counts)
+        self.add(probe, probe.period != Period::PagedOutage, MINUTE, counts)
     }
 
     /// Adds a probe that is not excluded. Returns `true` if it is bad.
-    fn add(self, probe: &Probe, may_alert: bool, counts: &mut Counts) -> bool {
+    fn add(self, probe: &Probe, may_alert: bool, interval: u64, counts: &mut Counts) -> bool {
         let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
         let is_failed = matches!(probe.outcome, Outcome::Failed(_));
         let is_bad = is_failed || limit_us.is_some_and(|limit| probe.duration_us > limit);
@@ -71,6 +71,11 @@ impl Criteria {
             counts.slow += 1;
         } else {
             counts.good += 1;
+        }
+        if is_bad {
+            counts.weights.bad += interval;
+        } else {
+            counts.weights.good += interval;
         }
         if !may_alert {
             counts.paged += 1;
@@ -177,13 +182,13 @@ pub fn count(
         return Grade::Excluded;
     }
     let may_alert = timing.may_alert(probe);
-    let is_bad = criteria.add(probe, may_alert, counts);
+    let is_bad = criteria.add(probe, may_alert, timing.interval, counts);
     if is_bad && may_alert {
         counts.by_monitor.add(monitor, 1);
     }
     let slots = timing.slots(probe);
     for _ in 1..slots {
-        criteria.add(probe, false, counts);
+        criteria.add(probe, false, timing.interval, counts);
     }
     let length = slots * timing.interval;
     counts.measured = counts.measured.max(length.div_ceil(MINUTE));

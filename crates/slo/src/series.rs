@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::counts::BadProbes;
+use crate::counts::{BadProbes, Weights};
 use crate::{Counts, DAY, HOUR, MINUTE};
 
 /// The length of a bucket.
@@ -106,6 +106,27 @@ impl Series {
     /// Restores a stored bucket.
     pub fn restore(&mut self, key: BucketKey, counts: Counts) {
         self.buckets.insert(key, counts);
+    }
+
+    /// Returns whether any bucket was stored without the intervals of its probes.
+    #[must_use]
+    pub fn lacks_weights(&self) -> bool {
+        self.buckets.values().any(Counts::lacks_weights)
+    }
+
+    /// Gives the probes of those buckets an interval, in seconds. Returns the keys of the buckets.
+    pub fn weigh(&mut self, interval: u64) -> Vec<BucketKey> {
+        let mut changed = Vec::new();
+        for (key, counts) in &mut self.buckets {
+            if counts.lacks_weights() {
+                counts.weights = Weights {
+                    good: counts.good * interval,
+                    bad: counts.bad() * interval,
+                };
+                changed.push(*key);
+            }
+        }
+        changed
     }
 
     /// Returns the keys of all buckets.

@@ -7,6 +7,8 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod figures;
+
 /// 2026-03-01T00:00:00Z.
 const MARCH: u64 = 1_772_323_200;
 const THREE_NINES: Objective = Objective {
@@ -26,6 +28,10 @@ fn counts(failed: u64) -> Counts {
     let mut counts = Counts {
         good: 10_000 - failed,
         failed,
+        weights: counts::Weights {
+            good: (10_000 - failed) * MINUTE,
+            bad: failed * MINUTE,
+        },
         ..Counts::default()
     };
     let failed = failed.cast_signed();

@@ -59,12 +59,13 @@ struct Counted {
 impl Counter {
     pub(crate) fn new(slos: Arc<Slos>) -> Self {
         let votes = std::mem::take(&mut slos.state.lock().stored_votes);
+        let writes = std::mem::take(&mut slos.state.lock().upgrades);
         Self {
             slos,
             votes,
             unsettled: VecDeque::new(),
             recent: Vec::new(),
-            writes: Vec::new(),
+            writes,
             labels_version: None,
             selection: None,
         }

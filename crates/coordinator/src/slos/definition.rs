@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::Monitor;
 use resource::{Resource, SloSpec};
 use serde::{Deserialize, Serialize};
 use slo::{Criteria, Objective};
@@ -10,6 +11,9 @@ use slo::{Criteria, Objective};
 use crate::base::clock::duration_ms;
 use crate::resources::Resources;
 use crate::status::summaries::Summaries;
+
+/// The interval that is assumed for the probes of deleted monitors, in seconds.
+pub(super) const DEFAULT_INTERVAL: u64 = 60;
 
 /// The current definition of an SLO.
 #[derive(Debug)]
@@ -26,6 +30,30 @@ pub(super) struct Rules {
     monitors: BTreeSet<String>,
     labels: BTreeMap<String, String>,
     pub(super) criteria: Criteria,
+}
+
+impl Rules {
+    /// Returns the mean interval of the probes of the selected `monitors`, in seconds. A monitor with
+    /// a shorter interval has more probes, so this is the harmonic mean.
+    pub(super) fn mean_interval(&self, monitors: &[Monitor]) -> u64 {
+        let selected = monitors.iter().filter(|monitor| self.selects(monitor));
+        let rates = selected.map(|monitor| 1.0 / monitor.spec.interval.duration().as_secs_f64());
+        let rates: Vec<f64> = rates.collect();
+        if rates.is_empty() {
+            return DEFAULT_INTERVAL;
+        }
+
+        let mean = rates.len() as f64 / rates.iter().sum::<f64>();
+        (mean.round() as u64).max(1)
+    }
+
+    fn selects(&self, monitor: &Monitor) -> bool {
+        if self.labels.is_empty() {
+            return self.monitors.contains(monitor.id.as_str());
+        }
+        let mut wanted = self.labels.iter();
+        wanted.all(|(name, value)| monitor.spec.labels.get(name) == Some(value))
+    }
 }
 
 impl Definition {

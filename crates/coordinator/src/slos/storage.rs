@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use slo::internal::Recovery;
 use slo::{BucketKey, Level};
-use store::{DynStore, EntryValue, Position, StoreError};
+use store::{DynStore, EntryValue, Position, Store as _, StoreError};
 use verdict::Ms;
 
 use super::Tracked;
@@ -120,6 +120,8 @@ pub(super) struct Stored {
     pub(super) slos: BTreeMap<String, Tracked>,
     pub(super) votes: VoteHistory,
     pub(super) watermark: Option<Watermark>,
+    /// The writes that store what loading has added to the rows of an older release.
+    pub(super) upgrades: Vec<EntryValue>,
 }
 
 pub(super) async fn load(store: &DynStore) -> Result<Stored, StoreError> {
@@ -147,7 +149,25 @@ pub(super) async fn load(store: &DynStore) -> Result<Stored, StoreError> {
     }
     stored.votes.agents = VOTES.scan(store, "").collect().await?;
     stored.watermark = PROGRESS.get(store, WATERMARK_ID).await?;
+    add_weights(store, &mut stored).await?;
     Ok(stored)
+}
+
+/// Gives the buckets that a release up to 0.10.0 has written their monitors' mean interval.
+async fn add_weights(store: &DynStore, stored: &mut Stored) -> Result<(), StoreError> {
+    if !stored.slos.values().any(|slo| slo.series.lacks_weights()) {
+        return Ok(());
+    }
+
+    let monitors = store.monitors().await?;
+    for (name, slo) in &mut stored.slos {
+        for key in slo.series.weigh(slo.head.rules.mean_interval(&monitors)) {
+            stored
+                .upgrades
+                .push(bucket(name, key, slo.series.bucket(key)));
+        }
+    }
+    Ok(())
 }
 
 fn parse_bucket_id(id: &str) -> Option<(&str, BucketKey)> {

@@ -1,0 +1,66 @@
+//! What a probe adds to the indicator and the budget.
+
+use std::ops::Range;
+
+use super::*;
+use crate::internal::{Timing, count};
+
+/// Counts `probe` once in each interval of some minutes since [`MARCH`].
+pub(super) fn add_probes(series: &mut Series, minutes: Range<u64>, interval: u64, probe: &Probe) {
+    let time = MARCH + minutes.start * MINUTE..MARCH + minutes.end * MINUTE;
+    for at in time.step_by(interval as usize) {
+        let timing = Timing {
+            at,
+            received_at: at,
+            interval,
+        };
+        let mut counts = Counts::default();
+        count(Criteria::default(), "docs", probe, timing, &mut counts);
+        series.add(at, &counts);
+    }
+}
+
+#[test]
+fn five_minutes_of_an_hour_cost_the_same_at_any_interval() {
+    let mut series = Series::default();
+    add_probes(&mut series, 0..50, 60, &probe(None));
+    add_probes(&mut series, 50..55, 10, &probe(None));
+    add_probes(&mut series, 55..60, 10, &probe(Some(Reason::TcpRefused)));
+    let objective = Objective {
+        percent: 99.0,
+        ..THREE_NINES
+    };
+    let now = MARCH + HOUR - 1;
+
+    let figures = objective.window(&series, now);
+    assert_eq!(figures.indicator, Some(91.666_666_667));
+    assert_eq!(figures.budget_remaining_minutes, Some(-4.4));
+    assert_eq!((figures.good, figures.failed), (80, 30));
+    let last = objective.burn_down(&series, now).pop().unwrap();
+    assert_eq!(Some(last.budget_remaining), figures.budget_remaining);
+    // 30 of 110 probes.
+    let rate = burn_rates(objective, &series, now)[2].rate;
+    assert_eq!(rate, Some(27.272_727_273));
+}
+
+#[test]
+fn buckets_without_weights_keep_their_figures() {
+    let old = Counts {
+        good: 57,
+        failed: 2,
+        slow: 1,
+        ..Counts::default()
+    };
+    let mut series = Series::default();
+    series.add(MARCH, &old);
+
+    assert_eq!(series.weigh(60).len(), 3);
+    assert!(!series.lacks_weights());
+    let indicator = |series: &Series| THREE_NINES.window(series, MARCH + DAY).indicator;
+    assert_eq!(indicator(&series), Some(95.0));
+
+    // A second hour without errors weighs as much as the first.
+    add_probes(&mut series, 60..120, 10, &probe(None));
+    assert_eq!(series.weigh(10), []);
+    assert_eq!(indicator(&series), Some(97.5));
+}
