@@ -103,23 +103,22 @@ fn start_of_scope(fault: &Transition) -> Ms {
     }
 }
 
-/// Makes a probe count by its [`Grade`]. One without evidence keeps its outcome, by which the SLO names
-/// the exclusion.
+/// Makes a probe count by its [`Grade`]. Outside a lockout, a failure keeps its reason, by which the SLO
+/// names the exclusion and recognises the server's own error.
 pub fn apply_grade(history: Option<&AccessHistory>, probe: &mut Probe, at: Ms) {
     match Grade::of(&probe.outcome, probe.has_vote, history, at) {
         _ if probe.period == Period::Maintenance => {}
         Grade::Good => probe.outcome = Outcome::Ok,
-        Grade::Bad => {
+        // A locked-out user is refused, whatever the probe itself got.
+        Grade::Bad if history.is_some_and(|it| it.is_locked_out(at)) => {
             probe.outcome = Outcome::Failed(Failure {
                 step: Step::Initialize,
                 phase: Phase::Wait,
                 reason: Reason::Client4xx,
             });
-            if history.is_some_and(|it| it.is_locked_out(at)) {
-                probe.period = Period::PagedOutage;
-            }
+            probe.period = Period::PagedOutage;
         }
-        Grade::NoEvidence => {}
+        Grade::Bad | Grade::NoEvidence => {}
     }
 }
 

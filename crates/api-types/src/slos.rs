@@ -23,7 +23,7 @@ pub struct SloStatus {
     pub window_days: u32,
     /// Probes that take longer than this many milliseconds are bad. Null if there is no limit.
     pub latency_ms: Option<u64>,
-    /// Whether probes in the scope of a `regional` verdict count.
+    /// Whether all probes in the scope of a `regional` verdict count. The server's own errors always do.
     pub include_regional: bool,
     /// The first 100 selected monitors, in name order.
     pub monitors: Vec<String>,
@@ -164,7 +164,7 @@ pub struct SloExclusions {
     pub no_vote: u64,
     /// The verdict was `unknown` because of a mesh anomaly.
     pub mesh_anomaly: u64,
-    /// The agent was in the scope of a `regional` verdict.
+    /// The agent was in the scope of a `regional` verdict, and did not get the server's own error.
     pub regional: u64,
 }
 

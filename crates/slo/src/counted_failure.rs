@@ -18,6 +18,9 @@ pub struct CountedFailure {
     interval: Option<u64>,
     may_alert: bool,
     is_excluded: bool,
+    /// The server's own error is only excluded from alerts. Releases up to 0.10.0 do not store this.
+    #[serde(default)]
+    is_own_error: bool,
 }
 
 impl CountedFailure {
@@ -32,6 +35,7 @@ impl CountedFailure {
             interval: Some(timing.interval),
             may_alert: timing.may_alert(probe),
             is_excluded: false,
+            is_own_error: probe.has_own_error(),
         }
     }
 
@@ -78,14 +82,20 @@ impl CountedFailure {
             }
         };
 
-        let without_alert = self.slots.saturating_sub(self.may_alert.into());
-        let mean_interval = bucket.weights.total() / bucket.total().max(1);
-        let weight = self.slots * self.interval.unwrap_or(mean_interval);
-        bucket.weights.bad = shifted(bucket.weights.bad, weight);
-        bucket.failed = shifted(bucket.failed, self.slots);
-        bucket.paged = shifted(bucket.paged, without_alert);
-        bucket.paged_bad = shifted(bucket.paged_bad, without_alert);
-        bucket.excluded.regional = bucket.excluded.regional.saturating_add_signed(-sign);
+        if self.is_own_error {
+            let silenced = -sign * i64::from(self.may_alert);
+            bucket.paged = bucket.paged.saturating_add_signed(silenced);
+            bucket.paged_bad = bucket.paged_bad.saturating_add_signed(silenced);
+        } else {
+            let without_alert = self.slots.saturating_sub(self.may_alert.into());
+            let mean_interval = bucket.weights.total() / bucket.total().max(1);
+            let weight = self.slots * self.interval.unwrap_or(mean_interval);
+            bucket.weights.bad = shifted(bucket.weights.bad, weight);
+            bucket.failed = shifted(bucket.failed, self.slots);
+            bucket.paged = shifted(bucket.paged, without_alert);
+            bucket.paged_bad = shifted(bucket.paged_bad, without_alert);
+            bucket.excluded.regional = bucket.excluded.regional.saturating_add_signed(-sign);
+        }
 
         if self.may_alert && level != Level::Day {
             let mut monitors = BadMonitors::default();

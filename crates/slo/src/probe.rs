@@ -1,5 +1,6 @@
 //! Decides whether a probe is good, bad or excluded.
 
+use assessment::internal::is_own_error;
 use model::{Class, Outcome};
 use serde::{Deserialize, Serialize};
 
@@ -41,12 +42,19 @@ pub struct Probe {
     pub period: Period,
 }
 
+impl Probe {
+    /// Returns whether the probe failed with the server's own error.
+    pub(crate) const fn has_own_error(&self) -> bool {
+        matches!(&self.outcome, Outcome::Failed(failure) if is_own_error(failure.reason))
+    }
+}
+
 /// The settings of an SLO that decide how a probe is counted. This is a stored format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Criteria {
     /// A successful probe that takes longer than this many milliseconds is bad.
     pub latency_ms: Option<u64>,
-    /// Whether probes in the scope of a `regional` verdict count.
+    /// Whether all probes in the scope of a `regional` verdict count, and not only the server's own errors.
     pub include_regional: bool,
 }
 
@@ -57,7 +65,13 @@ impl Criteria {
             *cause += 1;
             return false;
         }
-        self.add(probe, probe.period != Period::PagedOutage, MINUTE, counts)
+        let may_alert = probe.period != Period::PagedOutage && !self.is_regional(probe);
+        self.add(probe, may_alert, MINUTE, counts)
+    }
+
+    /// Returns whether a `regional` verdict accounts for the probe.
+    fn is_regional(self, probe: &Probe) -> bool {
+        probe.period == Period::Regional && !self.include_regional
     }
 
     /// Adds a probe that is not excluded. Returns `true` if it is bad.
@@ -116,7 +130,7 @@ impl Criteria {
             Some(&mut excluded.no_vote)
         } else if probe.period == Period::MeshAnomaly {
             Some(&mut excluded.mesh_anomaly)
-        } else if probe.period == Period::Regional && !self.include_regional {
+        } else if self.is_regional(probe) && !probe.has_own_error() {
             Some(&mut excluded.regional)
         } else {
             None
@@ -132,6 +146,9 @@ pub enum Grade {
     Good,
     /// It failed or was slow.
     Bad,
+    /// It got the server's own error during a `regional` verdict. It spends budget, but it neither
+    /// causes nor prolongs an alert.
+    RegionalError,
     /// It shows nothing about the target.
     Excluded,
 }
@@ -181,7 +198,8 @@ pub fn count(
         *cause += 1;
         return Grade::Excluded;
     }
-    let may_alert = timing.may_alert(probe);
+    let is_regional = criteria.is_regional(probe);
+    let may_alert = timing.may_alert(probe) && !is_regional;
     let is_bad = criteria.add(probe, may_alert, timing.interval, counts);
     if is_bad && may_alert {
         counts.by_monitor.add(monitor, 1);
@@ -195,7 +213,13 @@ pub fn count(
     // The next probe may take as long as this one, and one may be lost.
     let overdue_at = timing.at + 2 * length + MAX_DELAY;
     counts.fresh_until = counts.fresh_until.max(overdue_at);
-    if is_bad { Grade::Bad } else { Grade::Good }
+    if is_regional {
+        Grade::RegionalError
+    } else if is_bad {
+        Grade::Bad
+    } else {
+        Grade::Good
+    }
 }
 
 /// Like [`Criteria::mark_paged`], for a probe that [`count`] has counted.
@@ -207,7 +231,7 @@ pub fn mark_paged(
     counts: &mut Counts,
 ) {
     let paged = counts.paged;
-    if !timing.is_late(probe) {
+    if !timing.is_late(probe) && !criteria.is_regional(probe) {
         criteria.mark_paged(probe, counts);
     }
     if counts.paged > paged {

@@ -110,7 +110,7 @@ impl Recovery {
                 self.good = 0;
                 self.bad_at = sample.at;
             }
-            Grade::Excluded => {}
+            Grade::RegionalError | Grade::Excluded => {}
         }
     }
 

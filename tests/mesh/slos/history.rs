@@ -17,7 +17,7 @@ const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// Stores a failed probe from each of two independent agents.
-pub(super) async fn store_failures(store: &MemoryStore, monitor: &str, at: u64) {
+pub(super) async fn store_failures(store: &MemoryStore, monitor: &str, at: u64, reason: Reason) {
     let lane = monitor.parse::<model::MonitorId>().unwrap().lane();
     let fence = store.take_shard(lane).await.unwrap();
     let mut outcome = v1::ProbeOutcome {
@@ -27,7 +27,7 @@ pub(super) async fn store_failures(store: &MemoryStore, monitor: &str, at: u64) 
     let failure = Failure {
         step: Step::Initialize,
         phase: Phase::ALL[0],
-        reason: Reason::TcpRefused,
+        reason,
     };
     convert::outcome_into(&Outcome::of_failure(failure), &mut outcome);
     let record = v1::Record {
@@ -70,7 +70,13 @@ async fn a_new_slo_counts_old_failures_but_alerts_only_on_current_ones() {
         store_monitor(&store, name, verdicts).await;
         // An alert needs six bad probes, in three different minutes.
         for minute in [2, 1, 0] {
-            store_failures(&store, name, now - age - minute * MINUTE_MS).await;
+            store_failures(
+                &store,
+                name,
+                now - age - minute * MINUTE_MS,
+                Reason::TcpRefused,
+            )
+            .await;
         }
     }
     let coordinator = Coordinator::start_with(Storage::Memory(store)).await;

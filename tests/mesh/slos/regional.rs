@@ -1,6 +1,7 @@
 //! The failures that precede a `regional` verdict.
 
 use coordinator::Storage;
+use model::Reason;
 use model::verdict::Verdict::{self, Outage, Regional, Up};
 use serde_json::{Value, json};
 use store::{MemoryStore, Store as _};
@@ -21,13 +22,13 @@ struct History {
 
 impl History {
     /// Stores a failure of both `eu` and `us` at each of the seconds 10, 100 and 110.
-    async fn new(age_seconds: u64) -> Self {
+    async fn new(age_seconds: u64, reason: Reason) -> Self {
         let now = telemetry::clock::wall().as_millisecond().unsigned_abs();
         let start = now - age_seconds * SECOND_MS;
         let store = MemoryStore::new(1);
         store_monitor(&store, "docs", &[(start, Up)]).await;
         for second in [10, 100, 110] {
-            store_failures(&store, "docs", start + second * SECOND_MS).await;
+            store_failures(&store, "docs", start + second * SECOND_MS, reason).await;
         }
 
         Self {
@@ -83,7 +84,7 @@ async fn counted(coordinator: &Coordinator, name: &str) -> Value {
 
 #[tokio::test]
 async fn a_new_slo_excludes_an_old_regional_fault_from_its_first_failure() {
-    let mut history = History::new(3600).await;
+    let mut history = History::new(3600, Reason::TcpRefused).await;
     history.declare(Regional, 120).await;
     let coordinator = history.start_coordinator().await;
 
@@ -98,8 +99,20 @@ async fn a_new_slo_excludes_an_old_regional_fault_from_its_first_failure() {
 }
 
 #[tokio::test]
+async fn the_servers_own_errors_count_before_and_during_a_regional_verdict() {
+    let mut history = History::new(3600, Reason::Upstream5xx).await;
+    history.declare(Regional, 105).await;
+    let coordinator = history.start_coordinator().await;
+
+    put_slo(&coordinator, "docs", json!({ "monitors": ["docs"] })).await;
+
+    assert_eq!(counted(&coordinator, "docs").await, json!([6, 0]));
+    coordinator.stop().await;
+}
+
+#[tokio::test]
 async fn counted_failures_follow_later_verdicts_across_restarts() {
-    let mut history = History::new(140).await;
+    let mut history = History::new(140, Reason::TcpRefused).await;
     let coordinator = history.start_coordinator().await;
     put_slo(&coordinator, "docs", json!({ "monitors": ["docs"] })).await;
     assert_eq!(counted(&coordinator, "docs").await, json!([6, 0]));

@@ -158,7 +158,7 @@ impl ShardScan<'_> {
                 && is_counted
                 && let Some(dated) = self.probe(from, &record.other_boot_id, outcome).await?
             {
-                // Grading has replaced the probe's own reason.
+                // Grading replaces the probe's own reason during a lockout.
                 if let Outcome::Failed(_) = dated.probe.outcome
                     && let Ok(reason) = convert::reason_of(outcome)
                 {

@@ -64,3 +64,51 @@ fn buckets_without_weights_keep_their_figures() {
     assert_eq!(series.weigh(10), []);
     assert_eq!(indicator(&series), Some(97.5));
 }
+
+#[test]
+fn the_servers_own_error_counts_during_a_regional_verdict_but_does_not_alert() {
+    for (reason, failed, excluded) in [
+        (Reason::Upstream5xx, 60, 0),
+        (Reason::ToolError, 60, 0),
+        (Reason::TcpRefused, 0, 60),
+        (Reason::HttpTimeoutHeaders, 0, 60),
+        (Reason::HttpConnClosed, 0, 60),
+    ] {
+        let regional = Probe {
+            period: Period::Regional,
+            is_single_witness: true,
+            ..probe(Some(reason))
+        };
+        let mut series = Series::default();
+        add_probes(&mut series, 0..60, 60, &probe(None));
+        add_probes(&mut series, 0..60, 60, &regional);
+
+        let now = MARCH + HOUR - 1;
+        let figures = THREE_NINES.window(&series, now);
+        let found = (figures.failed, figures.excluded.regional);
+        assert_eq!(found, (failed, excluded), "{reason}");
+        assert_eq!(firing(THREE_NINES, &series, now), [], "{reason}");
+    }
+}
+
+#[test]
+fn an_own_error_that_led_to_a_regional_verdict_only_stops_alerting() {
+    let failed = probe(Some(Reason::Upstream5xx));
+    let mut series = Series::default();
+    add_probes(&mut series, 0..1, 60, &failed);
+    let counted = series.clone();
+    let timing = Timing {
+        at: MARCH,
+        received_at: MARCH,
+        interval: 60,
+    };
+    let mut failure = internal::CountedFailure::new(&failed, timing);
+
+    failure.set_excluded(true, "docs", &mut series);
+    let counts = series.last(HOUR, MARCH);
+    assert_eq!((counts.failed, counts.excluded.regional), (1, 0));
+    assert_eq!(counts.beside_outages(), (0, 0));
+
+    failure.set_excluded(false, "docs", &mut series);
+    assert_eq!(series, counted);
+}
