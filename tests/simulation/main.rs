@@ -27,6 +27,7 @@ mod agent;
 mod coordinator;
 mod network;
 mod oracle;
+mod record;
 mod weather;
 mod world;
 
@@ -43,8 +44,13 @@ const REGRESSION_SEEDS: [u64; 5] = [2959, 12301, 12381, 12745, 13888];
 
 /// Returns the seeds in `SIMULATION_SEEDS`, if it is set.
 fn requested_seeds() -> Option<Range<u64>> {
-    let requested_seeds = std::env::var("SIMULATION_SEEDS").ok()?;
-    let number = |text: &str| -> u64 { text.parse().expect("SIMULATION_SEEDS must be N or N..M") };
+    seeds_in("SIMULATION_SEEDS")
+}
+
+/// Returns the seeds in an environment variable, if it is set.
+fn seeds_in(variable: &str) -> Option<Range<u64>> {
+    let requested_seeds = std::env::var(variable).ok()?;
+    let number = |text: &str| -> u64 { text.parse().expect("the seeds must be N or N..M") };
     Some(match requested_seeds.split_once("..") {
         Some((first, end)) => number(first)..number(end),
         None => number(&requested_seeds)..number(&requested_seeds) + 1,

@@ -2,7 +2,9 @@
 //! the store and the network.
 //!
 //! The ledger, monitor states and evaluators are the real ones. This module replaces only the
-//! streams and background tasks that connect them.
+//! streams and background tasks that connect them. [`InProcess`] runs those too.
+
+mod in_process;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,6 +26,7 @@ use crate::ingest::ledger::{Delivery, Ledger, LedgerError, lane_state};
 use crate::ingest::spool_epochs;
 pub use crate::metrics::example::metrics;
 use crate::status::monitor_states::MonitorStates;
+pub use in_process::InProcess;
 
 /// An enrolled agent and its location.
 #[derive(Debug, Clone)]

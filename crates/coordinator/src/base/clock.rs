@@ -20,7 +20,7 @@ fn steps() -> i64 {
     static STEPS: AtomicI64 = AtomicI64::new(0);
     fn read() -> (Instant, jiff::Timestamp) {
         loop {
-            let both = (Instant::now(), telemetry::clock::wall());
+            let both = (Instant::now(), telemetry::clock::system());
             // The thread may have been suspended between the two reads.
             if duration_ms(both.0.elapsed()) < MIN_STEP_MS / 10 {
                 return both;
