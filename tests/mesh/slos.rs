@@ -298,6 +298,17 @@ async fn an_slo_without_probes_reports_no_data_as_json_and_csv() {
     assert_eq!(lines.len(), 1 + 29 + 1);
     assert_eq!(lines[29], "docs,2024-02-29,99.9,,0,0,0,0,,,0,0,0,0,0,0");
 
+    // A finished month keeps its objective, also after a restart.
+    let lowered = json!({ "labels": { "team": "docs" }, "objective": 70 });
+    put_slo(&coordinator, "docs", lowered).await;
+    let coordinator = coordinator.stop().await.start().await;
+    let current = until_slo(&coordinator, "docs", |_| true).await;
+    assert_eq!(current["report"]["objective"], 70.0);
+    let finished = coordinator.call("GET", path, "").await.json();
+    assert_eq!(finished["report"]["objective"], 99.9);
+    let csv = format!("{path}&format=csv");
+    assert_eq!(coordinator.call("GET", &csv, "").await.body, by_query.body);
+
     for (request, status, detail) in [
         (
             "docs/status?month=2024-13",

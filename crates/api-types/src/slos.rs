@@ -52,6 +52,13 @@ pub struct SloStatus {
 }
 
 impl SloStatus {
+    /// Returns the objective of the report's month, in percent.
+    #[must_use]
+    pub fn report_objective(&self) -> f64 {
+        let of_month = self.report.as_ref().and_then(|report| report.objective);
+        of_month.unwrap_or(self.objective)
+    }
+
     /// Returns the burn rate over a window such as `1h`, or `None` if there is no data.
     #[must_use]
     pub fn burn_rate(&self, window: &str) -> Option<f64> {
@@ -235,6 +242,10 @@ pub struct SloReport {
     pub month: String,
     /// Whether the month is over.
     pub complete: bool,
+    /// The objective that applied at the end of the month, or that applies now, in percent. Absent
+    /// from releases up to 0.10.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objective: Option<f64>,
     /// The figures of the month.
     #[serde(flatten)]
     pub figures: SloFigures,

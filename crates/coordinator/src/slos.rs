@@ -20,8 +20,8 @@ use alerting::internal::SloAlerts;
 use api_types::Time;
 use api_types::slos::{BurnAlert, CheckedSlo, SloStatus};
 use parking_lot::Mutex;
-use slo::internal::{Alerts, Staleness, is_countable, staleness};
-use slo::{Month, Series};
+use slo::internal::{Alerts, Past, Staleness, is_countable, staleness};
+use slo::{Month, Objective, Series};
 use store::{DynStore, EntryValue, Store as _, StoreError};
 use verdict::Ms;
 
@@ -74,6 +74,7 @@ struct State {
 #[derive(Debug, Default)]
 struct Tracked {
     head: Head,
+    past: Past,
     series: Series,
     failures: RecentFailures,
     /// The selected monitors that exist, in name order.
@@ -94,6 +95,17 @@ impl Tracked {
             pager: Alerts::restore(open, head.recoveries.clone()),
             head,
             ..Self::default()
+        }
+    }
+
+    /// Returns the objective at the `end` of a period, or the `current` one if the period is not over.
+    fn objective_before(&self, end: u64, current: Objective, now: u64) -> Objective {
+        match self.past.terms_before(end) {
+            Some(terms) if end <= now => Objective {
+                percent: terms.objective,
+                ..current
+            },
+            Some(_) | None => current,
         }
     }
 
@@ -200,7 +212,10 @@ impl Slos {
             burn_rates: slo::burn_rates(objective, &slo.series, now),
             alerts: slo.alerts.clone(),
             burn_down: month.map_or_else(Vec::new, |_| objective.burn_down(&slo.series, now)),
-            report: month.map(|month| objective.report(&slo.series, month, now)),
+            report: month.map(|month| {
+                let objective = slo.objective_before(month.seconds().end, objective, now);
+                objective.report(&slo.series, month, now)
+            }),
             ..SloStatus::default()
         };
         let is_current = tracked.is_some() && slo.head.rules == *rules;

@@ -41,7 +41,8 @@ pub(crate) fn has_too_few_probes(slo: &SloStatus) -> bool {
 
 /// Returns the state of a day or a month in an SLO's report.
 fn period_state(slo: &SloStatus, figures: &SloFigures) -> State {
-    if has_too_few_probes(slo) && is_small_sample(slo, figures) {
+    let has_same_objective = slo.report_objective().total_cmp(&slo.objective).is_eq();
+    if has_same_objective && has_too_few_probes(slo) && is_small_sample(slo, figures) {
         slo.shown()
     } else {
         figures.shown()

@@ -12,6 +12,7 @@ mod counted_failure;
 mod counts;
 mod freshness;
 mod pager;
+mod past;
 mod probe;
 mod recovery;
 mod report;
@@ -30,6 +31,7 @@ pub mod internal {
     pub use crate::counted_failure::CountedFailure;
     pub use crate::freshness::{Staleness, is_countable, staleness};
     pub use crate::pager::{Alerts, Burn, Evaluation};
+    pub use crate::past::{Past, Terms};
     pub use crate::probe::{Grade, Timing, count, mark_paged};
     pub use crate::recovery::{Recovery, Sample};
 }

@@ -80,6 +80,7 @@ impl Objective {
         });
         SloReport {
             month: month.to_string(),
+            objective: Some(self.percent),
             complete: now >= start + length,
             figures: self.figures(&series.sum(Level::Day, start..start + length), length),
             days: days.collect(),
@@ -127,7 +128,7 @@ fn row(status: &SloStatus, date: &str, figures: &SloFigures) -> Vec<String> {
     let mut cells = vec![
         text_cell(&status.name),
         text_cell(date),
-        status.objective.to_string(),
+        status.report_objective().to_string(),
         number(figures.indicator),
         figures.total.to_string(),
         figures.good.to_string(),

@@ -39,7 +39,7 @@ impl Level {
 
     /// Returns the number of buckets that are retained. Retention is by number instead of age, so
     /// that a clock jump deletes nothing.
-    const fn capacity(self) -> usize {
+    pub(crate) const fn capacity(self) -> usize {
         match self {
             Self::Minute => 6 * 60 + 10,
             Self::Hour => 31 * 24,

@@ -3,7 +3,9 @@
 //! The counts and the watermark are written in one transaction, so each stored probe is counted
 //! exactly once, whenever it arrives and whenever the coordinator stops.
 
-use std::collections::{BTreeMap, VecDeque};
+mod definitions;
+
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,13 +16,12 @@ use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Trans
 use tokio::time::Instant;
 use verdict::Ms;
 
-use super::definition::{self, Definition, MonitorIndex, Rules};
 use super::periods::Periods;
 use super::scan::{DatedProbe, EvidenceRange, scan};
-use super::storage::{self, Backfill, Head, Watermark};
+use super::storage::{self, Backfill, Watermark};
 use super::tally::{Selection, Tally};
 use super::votes::VoteHistory;
-use super::{Slos, Tracked, now_ms};
+use super::{Slos, now_ms};
 
 /// How often new evidence is counted.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -48,12 +49,6 @@ pub(crate) struct Counter {
     labels_version: Option<u64>,
     /// The monitors of all SLOs. `None` if they have changed.
     selection: Option<Arc<Selection>>,
-}
-
-/// The part of a [`Definition`] that counting needs.
-struct Counted {
-    incarnation: u64,
-    rules: Rules,
 }
 
 impl Counter {
@@ -96,6 +91,7 @@ impl Counter {
             self.writes.push(storage::votes(&agent, changes));
         }
         self.refresh_definitions().await?;
+        self.record_terms();
         if let Some(through) = self.settled() {
             self.count_new(through).await?;
             self.revise_failures().await?;
@@ -110,104 +106,6 @@ impl Counter {
         }
         self.writes.extend(self.slos.evaluate_alerts(now_ms()));
         self.commit().await
-    }
-
-    /// Selects the monitors of the SLOs again if a definition or the monitors' labels have changed.
-    async fn refresh_definitions(&mut self) -> Result<(), StoreError> {
-        let sources = &self.slos.sources;
-        let unreadable = sources.resources.unreadable(resource::Kind::Slo);
-        let all = definition::all(&sources.resources).into_iter();
-        let mut definitions = BTreeMap::from_iter(all.map(
-            |(
-                name,
-                Definition {
-                    incarnation, rules, ..
-                },
-            )| (name, Counted { incarnation, rules }),
-        ));
-        // An SLO whose definition cannot be read is still counted, by its last rules.
-        for name in unreadable {
-            if let Some(Tracked { head, .. }) = self.slos.state.lock().slos.get(&name) {
-                definitions.entry(name).or_insert_with(|| Counted {
-                    incarnation: head.incarnation,
-                    rules: head.rules.clone(),
-                });
-            }
-        }
-        let version = Some(sources.status.summaries().labels_version());
-        let is_selected = definitions.is_empty() || self.labels_version == version;
-        if is_selected && self.is_tracking(&definitions) {
-            return Ok(());
-        }
-        let status = sources.status.clone();
-        let select = tokio::task::spawn_blocking(move || {
-            let index = MonitorIndex::new(
-                status.summaries(),
-                definitions.values().map(|slo| &slo.rules),
-            );
-            let all = definitions.values();
-            let monitors = all.map(|it| index.select(&it.rules).into()).collect();
-            (definitions, monitors)
-        });
-        let (definitions, monitors) = select.await.map_err(StoreError::permanent)?;
-        self.apply_definitions(definitions, monitors);
-        (self.labels_version, self.selection) = (version, None);
-        Ok(())
-    }
-
-    /// Returns whether the tracked SLOs are exactly those of `definitions`.
-    fn is_tracking(&self, definitions: &BTreeMap<String, Counted>) -> bool {
-        let state = self.slos.state.lock();
-        let tracked = state.slos.iter();
-        let tracked = tracked.map(|(name, it)| (name, it.head.incarnation, &it.head.rules));
-        let defined = definitions.iter();
-        tracked.eq(defined.map(|(name, it)| (name, it.incarnation, &it.rules)))
-    }
-
-    /// Starts, updates and deletes SLOs so that they match their definitions. `monitors` has the
-    /// monitors that each definition selects.
-    fn apply_definitions(
-        &mut self,
-        definitions: BTreeMap<String, Counted>,
-        monitors: Vec<Arc<[String]>>,
-    ) {
-        let mut state = self.slos.state.lock();
-        state.slos.retain(|name, slo| {
-            let defined = definitions.get(name);
-            let exists = defined.is_some_and(|it| it.incarnation == slo.head.incarnation);
-            if !exists {
-                self.writes.push(storage::head(name, None));
-                let delete = |key| storage::bucket(name, key, None);
-                self.writes.extend(slo.series.keys().map(delete));
-                for (monitor, _) in slo.failures.oldest() {
-                    let write = storage::failures(name, slo.head.incarnation, &monitor, Vec::new());
-                    self.writes.push(write);
-                }
-            }
-            exists
-        });
-        let backfill = Backfill {
-            hour: EvidenceKey::hour_of(now_ms()),
-            through: state.watermark.position,
-        };
-        for ((name, definition), monitors) in definitions.into_iter().zip(monitors) {
-            let slo = state.slos.entry(name.clone()).or_insert_with(|| {
-                let head = Head {
-                    incarnation: definition.incarnation,
-                    rules: definition.rules.clone(),
-                    backfill: Some(backfill),
-                    ..Head::default()
-                };
-                self.writes.push(storage::head(&name, Some(&head)));
-                Tracked::new(head)
-            });
-            slo.monitors = monitors;
-            if slo.head.rules != definition.rules {
-                slo.head.rules = definition.rules;
-                slo.head.changed_at = Some(now_ms());
-                self.writes.push(storage::head(&name, Some(&slo.head)));
-            }
-        }
     }
 
     /// Notes the durable position, and returns the newest one that can be counted.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use slo::internal::Recovery;
+use slo::internal::{Past, Recovery};
 use slo::{BucketKey, Level};
 use store::{DynStore, EntryValue, Position, Store as _, StoreError};
 use verdict::Ms;
@@ -21,6 +21,9 @@ const HEADS: Table<Head> = Table::named("slo-heads", Skip);
 const BUCKETS: Table<slo::Counts> = Table::named("slo-buckets", Skip);
 /// The recent failures of each monitor, with the ID `<slo> <monitor>`.
 const FAILURES: Table<FailureRow> = Table::named("slo-failures", Skip);
+/// The past of each SLO, by name. It is not part of the head, from which a leader of release 0.10.0
+/// would drop it.
+const PASTS: Table<PastRow> = Table::named("slo-pasts", Skip);
 /// The changes of each agent's eligibility, by agent.
 const VOTES: Table<Changes> = Table::named("slo-votes", Skip);
 /// The only entry is the [`Watermark`].
@@ -68,6 +71,13 @@ struct FailureRow {
     failures: Vec<Failure>,
 }
 
+#[derive(Debug, Serialize, Deserialize)]
+struct PastRow {
+    /// That of the SLO. Releases up to 0.10.0 do not delete this row with its SLO.
+    incarnation: u64,
+    past: Past,
+}
+
 fn entry<T: Serialize>(table: Table<T>, id: &str, value: Option<&T>) -> EntryValue {
     EntryValue {
         collection: table.collection(),
@@ -80,6 +90,15 @@ fn entry<T: Serialize>(table: Table<T>, id: &str, value: Option<&T>) -> EntryVal
 /// Returns the write that stores an SLO's head, or deletes it if it is `None`.
 pub(super) fn head(slo: &str, head: Option<&Head>) -> EntryValue {
     entry(HEADS, slo, head)
+}
+
+/// Returns the write that stores an SLO's past, or deletes it if `slo` is `None`.
+pub(super) fn past(name: &str, slo: Option<&Tracked>) -> EntryValue {
+    let row = slo.map(|slo| PastRow {
+        incarnation: slo.head.incarnation,
+        past: slo.past.clone(),
+    });
+    entry(PASTS, name, row.as_ref())
 }
 
 /// Returns the write that stores a bucket, or deletes it if `counts` is `None`.
@@ -145,6 +164,14 @@ pub(super) async fn load(store: &DynStore) -> Result<Stored, StoreError> {
             && slo.head.incarnation == row.incarnation
         {
             slo.failures.restore(monitor.to_owned(), row.failures);
+        }
+    }
+    let mut pasts = PASTS.scan(store, "");
+    while let Some((name, row)) = pasts.next().await? {
+        if let Some(slo) = stored.slos.get_mut(&name)
+            && slo.head.incarnation == row.incarnation
+        {
+            slo.past = row.past;
         }
     }
     stored.votes.agents = VOTES.scan(store, "").collect().await?;

@@ -112,3 +112,22 @@ fn an_own_error_that_led_to_a_regional_verdict_only_stops_alerting() {
     failure.set_excluded(false, "docs", &mut series);
     assert_eq!(series, counted);
 }
+
+#[test]
+fn a_finished_month_keeps_its_objective() {
+    let (april, may) = (MARCH + 31 * DAY, MARCH + 61 * DAY);
+    let mut past = internal::Past::default();
+    for (objective, at) in [(99.5, MARCH + DAY), (99.0, april - 1), (70.0, april)] {
+        let criteria = Criteria::default();
+        assert!(past.set_terms(
+            internal::Terms {
+                objective,
+                criteria
+            },
+            at
+        ));
+    }
+
+    let objectives = [MARCH, april, may].map(|end| past.terms_before(end).unwrap().objective);
+    assert_eq!(objectives, [99.5, 99.0, 70.0]);
+}

@@ -101,7 +101,7 @@ pub(super) fn report(slo: &SloStatus) -> String {
         row("SLO", text(&slo.name)),
         row("Month", text(&report.month) + note),
         row("Coverage", report.coverage()),
-        row("Objective", format!("{}%", slo.objective)),
+        row("Objective", format!("{}%", slo.report_objective())),
     ];
     summary.extend(figure_rows(&report.figures));
     let header = ["DATE", "ACTUAL", "GOOD", "FAILED", "SLOW", "EXCLUDED"];
