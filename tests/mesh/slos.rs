@@ -1,5 +1,6 @@
 //! SLO figures, reports and alerts in a mesh.
 
+mod estimates;
 mod history;
 mod recount;
 mod regional;
@@ -214,7 +215,12 @@ async fn check_changes(coordinator: Coordinator) {
         99.9,
     );
 
-    // Deleting a monitor, changing the SLO and restarting leave the counts as they are.
+    // An edit of `include_regional` counts again, also the monitors that are deleted or deselected.
+    let settings = Settings {
+        include_regional: false,
+        ..settings
+    };
+    let expected = recount(&coordinator, &MONITORS, &settings).await;
     coordinator
         .call("DELETE", "/api/v1/monitors/broken", "")
         .await;
@@ -296,7 +302,10 @@ async fn an_slo_without_probes_reports_no_data_as_json_and_csv() {
     assert_eq!(by_query.body, by_header.body);
     let lines: Vec<&str> = by_query.body.lines().collect();
     assert_eq!(lines.len(), 1 + 29 + 1);
-    assert_eq!(lines[29], "docs,2024-02-29,99.9,,0,0,0,0,,,0,0,0,0,0,0");
+    assert_eq!(
+        lines[29],
+        "docs,2024-02-29,99.9,,0,0,0,0,,,0,0,0,0,0,0,false,0"
+    );
 
     // A finished month keeps its objective, also after a restart.
     let lowered = json!({ "labels": { "team": "docs" }, "objective": 70 });

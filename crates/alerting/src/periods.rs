@@ -107,7 +107,7 @@ fn start_of_scope(fault: &Transition) -> Ms {
 /// names the exclusion and recognises the server's own error.
 pub fn apply_grade(history: Option<&AccessHistory>, probe: &mut Probe, at: Ms) {
     match Grade::of(&probe.outcome, probe.has_vote, history, at) {
-        _ if probe.period == Period::Maintenance => {}
+        _ if matches!(probe.period, Period::Maintenance | Period::FalseAlarm) => {}
         Grade::Good => probe.outcome = Outcome::Ok,
         // A locked-out user is refused, whatever the probe itself got.
         Grade::Bad if history.is_some_and(|it| it.is_locked_out(at)) => {

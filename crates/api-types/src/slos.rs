@@ -31,10 +31,10 @@ pub struct SloStatus {
     pub monitor_count: usize,
     /// Results that were received up to this time are counted.
     pub as_of: Time,
-    /// Whether results from before the SLO was created are still being counted.
+    /// Whether earlier results are being counted, because the SLO is new, edited or corrected.
     pub backfilling: bool,
-    /// When `monitors`, `labels`, `latency` or `include_regional` last changed. Earlier probes were
-    /// counted with the earlier settings.
+    /// When `monitors`, `labels`, `latency` or `include_regional` last changed. Earlier probes keep
+    /// the earlier selection of monitors, and finished months keep all earlier settings.
     pub changed_at: Option<Time>,
     /// The figures of the rolling window.
     #[serde(flatten)]
@@ -133,6 +133,10 @@ pub struct SloFigures {
     pub budget_remaining_minutes: Option<f64>,
     /// The scheduled probes that were not counted.
     pub excluded: SloExclusions,
+    /// Whether some probes had expired when they were counted, so that their part of the figures
+    /// is estimated from hourly rollups. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
 }
 
 impl SloFigures {
@@ -173,12 +177,14 @@ pub struct SloExclusions {
     pub mesh_anomaly: u64,
     /// The agent was in the scope of a `regional` verdict, and did not get the server's own error.
     pub regional: u64,
+    /// The probe belongs to an outage that was marked as a false alarm.
+    pub false_alarm: u64,
 }
 
 impl SloExclusions {
     /// Returns the field name and count of each cause.
     #[must_use]
-    pub const fn by_cause(&self) -> [(&'static str, u64); 6] {
+    pub const fn by_cause(&self) -> [(&'static str, u64); 7] {
         [
             ("maintenance", self.maintenance),
             ("inconclusive", self.inconclusive),
@@ -186,6 +192,7 @@ impl SloExclusions {
             ("no_vote", self.no_vote),
             ("mesh_anomaly", self.mesh_anomaly),
             ("regional", self.regional),
+            ("false_alarm", self.false_alarm),
         ]
     }
 

@@ -1,11 +1,12 @@
 //! Counts the probes of each SLO and evaluates its error budget.
 //!
 //! The counts are derived from stored evidence and transitions instead of live results, so a restart
-//! cannot lose or repeat a probe, and a new SLO starts with the retained evidence.
+//! cannot lose or repeat a probe, and a period can be counted again.
 
 mod alerts;
 mod counter;
 mod definition;
+mod estimate;
 mod periods;
 mod recent_failures;
 mod scan;
@@ -14,6 +15,7 @@ mod tally;
 mod votes;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use alerting::internal::SloAlerts;
@@ -21,7 +23,7 @@ use api_types::Time;
 use api_types::slos::{BurnAlert, CheckedSlo, SloStatus};
 use parking_lot::Mutex;
 use slo::internal::{Alerts, Past, Staleness, is_countable, staleness};
-use slo::{Month, Objective, Series};
+use slo::{Criteria, Month, Objective, Series};
 use store::{DynStore, EntryValue, Store as _, StoreError};
 use verdict::Ms;
 
@@ -36,6 +38,7 @@ use crate::resources::Resources;
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::status::access_histories::AccessHistories;
 use crate::status::reader::StatusReader;
+use crate::status::summaries::Summary;
 
 /// Maximum number of monitors that a status names.
 const MAX_LISTED_MONITORS: usize = 100;
@@ -50,6 +53,14 @@ pub(crate) struct Sources {
     pub(crate) status: StatusReader,
     pub(crate) access: AccessHistories,
     pub(crate) budgets: Arc<RequestBudgets>,
+}
+
+impl Sources {
+    /// Returns the summary of a monitor. A deleted monitor has had no verdict so far.
+    fn summary(&self, monitor: &str) -> Summary {
+        let row = self.status.summaries().get(monitor);
+        row.map_or_else(|| Summary::unknown(Ms::MAX), |row| row.summary)
+    }
 }
 
 /// The counts and alerts of all SLOs. [`Counter`] updates them.
@@ -75,6 +86,7 @@ struct State {
 struct Tracked {
     head: Head,
     past: Past,
+    is_past_unstored: bool,
     series: Series,
     failures: RecentFailures,
     /// The selected monitors that exist, in name order.
@@ -96,6 +108,14 @@ impl Tracked {
             head,
             ..Self::default()
         }
+    }
+
+    /// Returns whether a recount is planned, or is about to be because of the defined `criteria`.
+    fn is_counting_again(&self, criteria: Criteria) -> bool {
+        let recorded = self.past.terms_before(u64::MAX);
+        self.past.next_recount().is_some()
+            || self.head.backfill.is_some()
+            || recorded.is_some_and(|terms| terms.criteria != criteria)
     }
 
     /// Returns the objective at the `end` of a period, or the `current` one if the period is not over.
@@ -166,6 +186,19 @@ impl Slos {
         Some(self.summarise(name, &definition, Some(month)))
     }
 
+    /// Plans to count a period again in each SLO that selected `monitor` in it, also in finished
+    /// months. The plan is durable after the counter's next commit.
+    #[expect(dead_code, reason = "corrections of the record will call it")]
+    pub(crate) fn count_again(&self, monitor: &str, period: &Range<Ms>) {
+        let time = period.start / 1000..period.end.div_ceil(1000);
+        for slo in self.state.lock().slos.values_mut() {
+            if slo.past.selected(monitor, &time) {
+                slo.past.count_again(time.clone(), now_ms() / 1000);
+                slo.is_past_unstored = true;
+            }
+        }
+    }
+
     /// Returns whether any SLO selects a monitor.
     pub(crate) fn selects(&self, monitor: &str) -> bool {
         let state = self.state.lock();
@@ -206,7 +239,7 @@ impl Slos {
             latency_ms: rules.criteria.latency_ms,
             include_regional: rules.criteria.include_regional,
             as_of: Time::from_unix_ms(state.watermark.at),
-            backfilling: tracked.is_none_or(|slo| slo.head.backfill.is_some()),
+            backfilling: tracked.is_none_or(|slo| slo.is_counting_again(rules.criteria)),
             changed_at: slo.head.changed_at.map(Time::from_unix_ms),
             figures: objective.window(&slo.series, now),
             burn_rates: slo::burn_rates(objective, &slo.series, now),

@@ -207,7 +207,7 @@ impl<'a> std::ops::Deref for SloView<'a> {
 
 impl SloPage<'_> {
     /// Returns each cause of exclusion with its counts in the window and in the report's month.
-    fn exclusions(&self) -> [(&'static str, u64, Option<u64>); 7] {
+    fn exclusions(&self) -> [(&'static str, u64, Option<u64>); 8] {
         let row = |cause, count: fn(&SloExclusions) -> u64| {
             let month = self
                 .slo
@@ -218,6 +218,7 @@ impl SloPage<'_> {
         };
         [
             row("Maintenance", |all| all.maintenance),
+            row("False alarms", |all| all.false_alarm),
             row("Regional network faults", |all| all.regional),
             row("Access denied or rate limited", |all| all.blocked),
             row("Agent had no vote", |all| all.no_vote),

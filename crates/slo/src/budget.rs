@@ -74,6 +74,7 @@ impl Objective {
             budget_minutes: round(budget_minutes),
             budget_remaining_minutes: remaining.map(|share| round(share * measured_budget)),
             excluded: counts.excluded,
+            estimated: counts.is_estimated,
         }
     }
 

@@ -126,6 +126,12 @@ pub struct Counts {
     pub(crate) measured: u64,
     /// In the bucket of an hour, one bit for each measured minute.
     pub(crate) measured_minutes: u64,
+    /// Whether any of the counts come from rollups.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_estimated: bool,
+    /// The slots that excluded probes caused to be skipped.
+    #[serde(skip)]
+    pub(crate) excluded_skips: u64,
 }
 
 impl Counts {
@@ -165,6 +171,9 @@ impl Counts {
         self.excluded.no_vote += other.excluded.no_vote;
         self.excluded.mesh_anomaly += other.excluded.mesh_anomaly;
         self.excluded.regional += other.excluded.regional;
+        self.excluded.false_alarm += other.excluded.false_alarm;
+        self.excluded_skips += other.excluded_skips;
+        self.is_estimated |= other.is_estimated;
         self.paged += other.paged;
         self.paged_bad += other.paged_bad;
         self.has_single_witness |= other.has_single_witness;

@@ -14,6 +14,7 @@ mod freshness;
 mod pager;
 mod past;
 mod probe;
+mod recount;
 mod recovery;
 mod report;
 mod series;
@@ -32,7 +33,8 @@ pub mod internal {
     pub use crate::freshness::{Staleness, is_countable, staleness};
     pub use crate::pager::{Alerts, Burn, Evaluation};
     pub use crate::past::{Past, Terms};
-    pub use crate::probe::{Grade, Timing, count, mark_paged};
+    pub use crate::probe::{Grade, Timing, count, estimate, mark_paged};
+    pub use crate::recount::{Buckets, Recount};
     pub use crate::recovery::{Recovery, Sample};
 }
 

@@ -16,6 +16,8 @@ pub enum Period {
     Normal,
     /// The monitor was in maintenance.
     Maintenance,
+    /// The probe belongs to an outage that was marked as a false alarm.
+    FalseAlarm,
     /// The verdict was `unknown` because of a mesh anomaly.
     MeshAnomaly,
     /// The agent was in the scope of a `regional` verdict.
@@ -76,21 +78,7 @@ impl Criteria {
 
     /// Adds a probe that is not excluded. Returns `true` if it is bad.
     fn add(self, probe: &Probe, may_alert: bool, interval: u64, counts: &mut Counts) -> bool {
-        let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
-        let is_failed = matches!(probe.outcome, Outcome::Failed(_));
-        let is_bad = is_failed || limit_us.is_some_and(|limit| probe.duration_us > limit);
-        if is_failed {
-            counts.failed += 1;
-        } else if is_bad {
-            counts.slow += 1;
-        } else {
-            counts.good += 1;
-        }
-        if is_bad {
-            counts.weights.bad += interval;
-        } else {
-            counts.weights.good += interval;
-        }
+        let is_bad = self.add_to_budget(probe, 1, interval, counts);
         if !may_alert {
             counts.paged += 1;
             counts.paged_bad += u64::from(is_bad);
@@ -98,6 +86,26 @@ impl Criteria {
             let Witness { region, provider } = &probe.witness;
             counts.by_witness.add(region, provider, 1);
             counts.has_single_witness |= probe.is_single_witness;
+        }
+        is_bad
+    }
+
+    /// Adds `number` equal probes that are not excluded. Returns `true` if they are bad.
+    fn add_to_budget(self, probe: &Probe, number: u64, interval: u64, counts: &mut Counts) -> bool {
+        let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
+        let is_failed = matches!(probe.outcome, Outcome::Failed(_));
+        let is_bad = is_failed || limit_us.is_some_and(|limit| probe.duration_us > limit);
+        if is_failed {
+            counts.failed += number;
+        } else if is_bad {
+            counts.slow += number;
+        } else {
+            counts.good += number;
+        }
+        if is_bad {
+            counts.weights.bad += number * interval;
+        } else {
+            counts.weights.good += number * interval;
         }
         is_bad
     }
@@ -122,6 +130,8 @@ impl Criteria {
         let excluded = &mut counts.excluded;
         if probe.period == Period::Maintenance {
             Some(&mut excluded.maintenance)
+        } else if probe.period == Period::FalseAlarm {
+            Some(&mut excluded.false_alarm)
         } else if class == Some(Class::Ours) {
             Some(&mut excluded.inconclusive)
         } else if class == Some(Class::Refused) {
@@ -196,6 +206,7 @@ pub fn count(
 ) -> Grade {
     if let Some(cause) = criteria.exclusion(probe, counts) {
         *cause += 1;
+        counts.excluded_skips += timing.slots(probe) - 1;
         return Grade::Excluded;
     }
     let is_regional = criteria.is_regional(probe);
@@ -220,6 +231,24 @@ pub fn count(
     } else {
         Grade::Good
     }
+}
+
+/// Like [`count`], for `number` equal slots of an hourly rollup. They cause no alert. `counts` must
+/// hold only the rollup of one region, and `interval` is in seconds.
+pub fn estimate(
+    criteria: Criteria,
+    probe: &Probe,
+    number: u64,
+    interval: u64,
+    counts: &mut Counts,
+) {
+    if let Some(cause) = criteria.exclusion(probe, counts) {
+        *cause += number;
+    } else if criteria.add_to_budget(probe, number, interval, counts) {
+        counts.paged_bad += number;
+    }
+    counts.measured = counts.weights.total().div_ceil(MINUTE);
+    counts.is_estimated = true;
 }
 
 /// Like [`Criteria::mark_paged`], for a probe that [`count`] has counted.

@@ -102,6 +102,10 @@ const COLUMNS: [&str; 10] = [
     "budget_remaining_minutes",
 ];
 
+/// The index of the column `estimated`. It follows the columns of release 0.10.0, so that further
+/// causes of exclusion can be appended.
+const ESTIMATED_COLUMN: usize = 16;
+
 /// Returns the report in `status` as CSV: a header, a row for each day, and a row with the date
 /// `total` for the month. A figure without data is an empty cell.
 #[must_use]
@@ -109,6 +113,7 @@ pub fn to_csv(status: &SloStatus) -> String {
     let causes = SloExclusions::default().by_cause();
     let mut header: Vec<String> = COLUMNS.map(str::to_owned).into();
     header.extend(causes.map(|(cause, _)| format!("excluded_{cause}")));
+    header.insert(ESTIMATED_COLUMN, "estimated".to_owned());
     let mut rows = vec![header];
     if let Some(report) = &status.report {
         let days = report.days.iter();
@@ -139,6 +144,7 @@ fn row(status: &SloStatus, date: &str, figures: &SloFigures) -> Vec<String> {
     ];
     let excluded = figures.excluded.by_cause();
     cells.extend(excluded.map(|(_, count)| count.to_string()));
+    cells.insert(ESTIMATED_COLUMN, figures.estimated.to_string());
     cells
 }
 

@@ -103,6 +103,12 @@ impl Series {
         self.buckets.get_mut(&key)
     }
 
+    /// Deletes the buckets of `level` that start within `time`, and returns them.
+    pub(crate) fn take(&mut self, level: Level, time: Range<u64>) -> BTreeMap<BucketKey, Counts> {
+        let keys = (level, time.start)..(level, time.end);
+        self.buckets.extract_if(keys, |_, _| true).collect()
+    }
+
     /// Restores a stored bucket.
     pub fn restore(&mut self, key: BucketKey, counts: Counts) {
         self.buckets.insert(key, counts);

@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use super::*;
 
 mod figures;
+mod recount;
 
 /// 2026-03-01T00:00:00Z.
 const MARCH: u64 = 1_772_323_200;
@@ -255,6 +256,7 @@ fn each_excluded_probe_has_one_cause() {
         .find(|it| it.class() == model::Class::Ours);
     for (reason, has_vote, period, expected) in [
         (limited, false, Period::Maintenance, "maintenance"),
+        (refused, true, Period::FalseAlarm, "false_alarm"),
         (ours.copied(), false, Period::Normal, "inconclusive"),
         (limited, true, Period::Regional, "blocked"),
         (None, false, Period::Regional, "no_vote"),
@@ -347,9 +349,9 @@ fn csv_has_empty_cells_without_data_and_no_formulas() {
     assert_eq!(
         to_csv(&status).lines().skip(1).collect::<Vec<_>>(),
         [
-            "docs,2026-03-01,99.9,,0,0,0,0,,,0,0,0,0,0,0",
-            "docs,2026-03-02,99.9,99.8,10000,9980,20,0,-1,-0.001,0,0,0,0,0,0",
-            "docs,total,99.9,99.8,10000,9980,20,0,-1,-0.001,0,0,0,0,0,0",
+            "docs,2026-03-01,99.9,,0,0,0,0,,,0,0,0,0,0,0,false,0",
+            "docs,2026-03-02,99.9,99.8,10000,9980,20,0,-1,-0.001,0,0,0,0,0,0,false,0",
+            "docs,total,99.9,99.8,10000,9980,20,0,-1,-0.001,0,0,0,0,0,0,false,0",
         ]
     );
     for start in ['=', '+', '-', '@', '\t', '\r'] {

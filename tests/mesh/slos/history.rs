@@ -54,7 +54,7 @@ pub(super) async fn store_failures(store: &MemoryStore, monitor: &str, at: u64, 
 }
 
 #[tokio::test]
-async fn a_new_slo_counts_old_failures_but_alerts_only_on_current_ones() {
+async fn a_new_slo_counts_old_failures_but_alerts_only_on_later_ones() {
     let now = telemetry::clock::wall().as_millisecond().unsigned_abs();
     let (store, up) = (MemoryStore::new(1), (now - 20 * HOUR_MS, Verdict::Up));
     let outage = (now - 4 * MINUTE_MS, Verdict::Outage);
@@ -64,7 +64,7 @@ async fn a_new_slo_counts_old_failures_but_alerts_only_on_current_ones() {
         ("paged", vec![up, outage, recovery], MINUTE_MS),
         // Deleting a monitor deletes its transitions, but not its evidence.
         ("recreated", vec![], MINUTE_MS),
-        ("burning", vec![up], MINUTE_MS),
+        ("recent", vec![up], MINUTE_MS),
     ];
     for (name, verdicts, age) in &monitors {
         store_monitor(&store, name, verdicts).await;
@@ -79,13 +79,27 @@ async fn a_new_slo_counts_old_failures_but_alerts_only_on_current_ones() {
             .await;
         }
     }
-    let coordinator = Coordinator::start_with(Storage::Memory(store)).await;
-    for (name, ..) in monitors {
+    store_monitor(&store, "burning", &[up]).await;
+    let coordinator = Coordinator::start_with(Storage::Memory(store.clone())).await;
+    for name in ["old", "paged", "recreated", "recent", "burning"] {
         put_slo(&coordinator, name, json!({ "monitors": [name] })).await;
+        until_slo(&coordinator, name, |_| true).await;
     }
-    // This SLO is the youngest, so the others have had time to alert too.
+
+    let stopped = coordinator.stop().await;
+    for minute in [3, 2, 1] {
+        store_failures(
+            &store,
+            "burning",
+            now - minute * MINUTE_MS,
+            Reason::TcpRefused,
+        )
+        .await;
+    }
+    let coordinator = stopped.start().await;
+    // These failures are the last to be counted, so the others have had time to alert too.
     until_slo(&coordinator, "burning", |slo| slo["alerts"] != json!([])).await;
-    for name in ["old", "paged", "recreated"] {
+    for name in ["old", "paged", "recreated", "recent"] {
         let slo = until_slo(&coordinator, name, |_| true).await;
         let found = (&slo["failed"], &slo["alerts"]);
         assert_eq!(found, (&json!(6), &json!([])), "{name}");

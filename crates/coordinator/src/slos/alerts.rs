@@ -17,10 +17,7 @@ impl Slos {
         let definitions = definition::all(&self.sources.resources);
         let (mut all, mut writes) = (SloAlerts::default(), Vec::new());
         for (name, slo) in &mut self.state.lock().slos {
-            // A backfill starts with the newest hour, so until it ends a long window may hold only
-            // the last few minutes.
-            let definition = definitions.get(name);
-            let Some(definition) = definition.filter(|_| slo.head.backfill.is_none()) else {
+            let Some(definition) = definitions.get(name) else {
                 continue;
             };
             let (objective, pager) = (definition.objective, &mut slo.pager);

@@ -4,13 +4,13 @@
 //! exactly once, whenever it arrives and whenever the coordinator stops.
 
 mod definitions;
+mod recount;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use alerting::internal::{MAX_LEAD_IN, has_led_to_outage};
-use model::verdict::Verdict;
 use slo::Period;
 use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Transaction};
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ use verdict::Ms;
 
 use super::periods::Periods;
 use super::scan::{DatedProbe, EvidenceRange, scan};
-use super::storage::{self, Backfill, Watermark};
+use super::storage::{self, Watermark};
 use super::tally::{Selection, Tally};
 use super::votes::VoteHistory;
 use super::{Slos, now_ms};
@@ -49,6 +49,8 @@ pub(crate) struct Counter {
     labels_version: Option<u64>,
     /// The monitors of all SLOs. `None` if they have changed.
     selection: Option<Arc<Selection>>,
+    /// The recounts that are in progress.
+    run: Option<recount::Run>,
 }
 
 impl Counter {
@@ -63,6 +65,7 @@ impl Counter {
             writes,
             labels_version: None,
             selection: None,
+            run: None,
         }
     }
 
@@ -81,7 +84,7 @@ impl Counter {
         }
     }
 
-    /// Counts new evidence, and then backfills at least one hour and at most until `deadline`.
+    /// Counts new evidence, and then continues the recounts by at least one step, until `deadline`.
     async fn pass(&mut self, deadline: Instant) -> Result<(), StoreError> {
         // Changes from a failed pass are stored first, so that they cannot accumulate.
         self.commit().await?;
@@ -97,8 +100,7 @@ impl Counter {
             self.revise_failures().await?;
         }
         self.commit().await?;
-        while self.backfill().await? {
-            self.revise_failures().await?;
+        while self.continue_recounts().await? {
             self.commit().await?;
             if Instant::now() >= deadline {
                 break;
@@ -143,7 +145,7 @@ impl Counter {
         let capacity = MAX_RECENT.saturating_sub(self.recent.len());
         let mut recent = Vec::new();
         let mut visit = |dated: DatedProbe| {
-            let is_bad = tally.count(&selection, &dated);
+            let is_bad = tally.count(&selection, &dated, |_| true);
             let is_recent = dated.at >= oldest_recent && recent.len() < capacity;
             if is_bad && is_recent && dated.probe.period != Period::PagedOutage {
                 recent.push(dated);
@@ -188,17 +190,7 @@ impl Counter {
             slos.flat_map(|slo| slo.failures.oldest()).collect()
         };
 
-        let sources = &self.slos.sources;
-        let mut periods = Periods::default();
-        for (monitor, oldest) in monitors {
-            let row = sources.status.summaries().get(&monitor);
-            let has_changed = row.is_some_and(|row| {
-                row.summary.verdict != Verdict::Up || row.summary.since > oldest
-            });
-            if has_changed {
-                periods.read(&sources.store, &monitor, oldest).await?;
-            }
-        }
+        let periods = Periods::after_failures(&self.slos.sources, monitors).await?;
 
         let mut state = self.slos.state.lock();
         let stored_at = state.watermark.at;
@@ -233,49 +225,13 @@ impl Counter {
         Ok(ranges)
     }
 
-    /// Counts the newest hour that a new SLO still lacks. Returns `false` if there is none.
-    async fn backfill(&mut self) -> Result<bool, StoreError> {
-        let (mut tally, step) = {
-            let state = self.slos.state.lock();
-            let steps = state.slos.values().filter_map(|slo| slo.head.backfill);
-            let Some(step) = steps.max() else {
-                return Ok(false);
-            };
-            let slos = state.slos.iter();
-            let due = slos.filter(|(_, slo)| slo.head.backfill == Some(step));
-            (Tally::new(due), step)
-        };
-        let sources = &self.slos.sources;
-        let selection = tally.selection().await?;
-        let range = EvidenceRange {
-            hours: step.hour..=step.hour,
-            after: 0,
-            through: step.through,
-        };
-        let mut visit = |dated: DatedProbe| {
-            tally.count(&selection, &dated);
-        };
-        scan(sources, &self.votes, &selection, &range, &mut visit).await?;
-        let stored = sources.store.evidence_bytes().await?.into_iter();
-        // The store's list of hours can lack the last few minutes.
-        let previous = EvidenceKey::hour_of(now_ms()).saturating_sub(1);
-        let hours = stored.map(|(hour, _)| hour).chain([previous]);
-        let next = hours.filter(|hour| *hour < step.hour).max();
-        let mut state = self.slos.state.lock();
-        self.writes.extend(tally.apply(&mut state.slos));
-        for (name, slo) in &mut state.slos {
-            if slo.head.backfill == Some(step) {
-                slo.head.backfill = next.map(|hour| Backfill { hour, ..step });
-                self.writes.push(storage::head(name, Some(&slo.head)));
-            }
-        }
-        Ok(true)
-    }
-
     /// Stores the pending changes with the watermark. It is safe to call again after an error,
     /// because the writes hold totals instead of increments.
     async fn commit(&mut self) -> Result<(), StoreError> {
         for (name, slo) in &mut self.slos.state.lock().slos {
+            if std::mem::take(&mut slo.is_past_unstored) {
+                self.writes.push(storage::past(name, Some(slo)));
+            }
             for (monitor, failures) in slo.failures.take_unstored() {
                 let write = storage::failures(name, slo.head.incarnation, &monitor, failures);
                 self.writes.push(write);

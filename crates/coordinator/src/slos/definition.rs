@@ -13,7 +13,7 @@ use crate::resources::Resources;
 use crate::status::summaries::Summaries;
 
 /// The interval that is assumed for the probes of deleted monitors, in seconds.
-pub(super) const DEFAULT_INTERVAL: u64 = 60;
+const DEFAULT_INTERVAL: u64 = 60;
 
 /// The current definition of an SLO.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! Finds the verdict that a monitor had when a probe started.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use alerting::internal::{MAX_LEAD_IN, Origin, period};
 use model::MonitorId;
@@ -9,6 +10,7 @@ use slo::Period;
 use store::{DynStore, MAX_TRANSITIONS, StoreError};
 use verdict::{Ms, Transition};
 
+use super::Sources;
 use crate::control::transitions;
 use crate::status::summaries::Summary;
 
@@ -23,6 +25,38 @@ pub(super) struct Periods {
 }
 
 impl Periods {
+    /// Reads the transitions of the monitors whose verdict has changed since their oldest failure.
+    pub(super) async fn after_failures(
+        sources: &Sources,
+        oldest_failures: Vec<(String, Ms)>,
+    ) -> Result<Self, StoreError> {
+        let mut periods = Self::default();
+        for (monitor, oldest) in oldest_failures {
+            let row = sources.status.summaries().get(&monitor);
+            let has_changed = row.is_some_and(|row| {
+                row.summary.verdict != Verdict::Up || row.summary.since > oldest
+            });
+            if has_changed {
+                periods.read(&sources.store, &monitor, oldest).await?;
+            }
+        }
+        Ok(periods)
+    }
+
+    /// Returns whether [`Self::of`] gives an agent the same period throughout `time`.
+    pub(super) async fn is_steady(
+        &mut self,
+        store: &DynStore,
+        monitor: &str,
+        time: &Range<Ms>,
+    ) -> Result<bool, StoreError> {
+        let affecting = time.start..time.end + MAX_LEAD_IN;
+        let known = self.read(store, monitor, time.start).await?;
+        Ok(!known
+            .iter()
+            .any(|transition| affecting.contains(&transition.at)))
+    }
+
     /// Returns what the monitor's verdict meant for a probe.
     pub(super) async fn of(
         &mut self,

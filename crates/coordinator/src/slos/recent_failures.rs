@@ -3,6 +3,7 @@
 //! They are stored in one transaction with the counts, so a restart cannot exclude a failure twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use alerting::internal::{MAX_LEAD_IN, Origin, has_led_to_regional_fault};
 use serde::{Deserialize, Serialize};
@@ -53,6 +54,19 @@ impl RecentFailures {
     pub(super) fn add(&mut self, monitor: String, failure: Failure) {
         self.unstored.insert(monitor.clone());
         self.by_monitor.entry(monitor).or_default().push(failure);
+    }
+
+    /// Replaces the failures of a period, in seconds, with those that were `counted` again.
+    pub(super) fn replace(&mut self, time: &Range<u64>, counted: Self) {
+        for (monitor, failures) in &mut self.by_monitor {
+            failures.retain(|failure| !time.contains(&(failure.at / 1000)));
+            self.unstored.insert(monitor.clone());
+        }
+        for (monitor, failures) in counted.by_monitor {
+            for failure in failures {
+                self.add(monitor.clone(), failure);
+            }
+        }
     }
 
     /// Returns each monitor, with the start of its oldest failure.

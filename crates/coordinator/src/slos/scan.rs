@@ -183,17 +183,11 @@ impl ShardScan<'_> {
         if !is_scheduled || record.total_us > MAX_PROBE_US || !self.monitors.contains(monitor) {
             return Ok(None);
         }
-        let (Ok(outcome), Some(current), Some(at)) = (
-            convert::outcome_from(record),
-            self.sources
-                .status
-                .summaries()
-                .get(monitor)
-                .map(|row| row.summary),
-            self.started_at(from, boot, record).await?,
-        ) else {
+        let Ok(outcome) = convert::outcome_from(record) else {
             return Ok(None);
         };
+        let current = self.sources.summary(monitor);
+        let at = self.started_at(from, boot, record).await?;
         let witness = Witness {
             region: from.region.to_ascii_lowercase(),
             provider: from.provider.to_ascii_lowercase(),
@@ -237,26 +231,22 @@ impl ShardScan<'_> {
         }))
     }
 
-    /// Returns when a probe started, or `None` if its monitor has been deleted.
+    /// Returns when a probe started, or when it arrived if only a deleted schedule could date it.
     async fn started_at(
         &mut self,
         from: &Provenance,
         boot: &str,
         record: &v1::ProbeOutcome,
-    ) -> Result<Option<Ms>, StoreError> {
+    ) -> Result<Ms, StoreError> {
         // Only a record from an earlier run of the agent needs the monitor's schedule.
         if boot.is_empty() || boot == from.boot_id {
             let age_ms = from.sent_at_us.saturating_sub(record.started_at_us) / 1000;
-            return Ok(Some(from.received_at_ms.saturating_sub(age_ms)));
+            return Ok(from.received_at_ms.saturating_sub(age_ms));
         }
         let id = record.monitor_id.parse().map_err(StoreError::permanent)?;
         let Some(monitor) = self.sources.store.monitor(&id).await? else {
-            return Ok(None);
+            return Ok(from.received_at_ms);
         };
-        let at = self
-            .timestamps
-            .outcome(from, boot, &monitor, record)
-            .await?;
-        Ok(Some(at))
+        self.timestamps.outcome(from, boot, &monitor, record).await
     }
 }

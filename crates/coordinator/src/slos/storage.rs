@@ -44,6 +44,7 @@ pub(super) struct Head {
     pub(super) incarnation: u64,
     pub(super) rules: Rules,
     pub(super) changed_at: Option<Ms>,
+    /// Only releases up to 0.10.0 set it. The counter replaces it with a recount.
     pub(super) backfill: Option<Backfill>,
     /// When each monitor last had a bad probe, as stored by release 0.1.0, which requires the
     /// field. It is written empty.
@@ -58,10 +59,10 @@ pub(super) struct Head {
 
 /// The evidence from before an SLO was created that remains to be counted: the positions up to
 /// `through` that arrived in `hour` or earlier.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Backfill {
-    pub(super) hour: u32,
-    pub(super) through: Position,
+    hour: u32,
+    through: Position,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

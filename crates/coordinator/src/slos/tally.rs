@@ -91,11 +91,20 @@ impl Tally {
         build.await.map_err(StoreError::permanent)
     }
 
-    /// Counts a probe in every SLO that selects its monitor. Returns whether it is bad in any.
-    pub(super) fn count(&mut self, selection: &Selection, dated: &DatedProbe) -> bool {
+    /// Counts a probe in every SLO that selects its monitor, and whose name `is_wanted`. Returns
+    /// whether it is bad in any.
+    pub(super) fn count(
+        &mut self,
+        selection: &Selection,
+        dated: &DatedProbe,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> bool {
         let mut is_bad = false;
         for index in selection.slos_of(&dated.monitor) {
             let slo = &mut self.0[index];
+            if !is_wanted(&slo.slo) {
+                continue;
+            }
             let criteria = slo.criteria;
             let counts = slo.minute(dated.at);
             let probe = dated.judged_by(criteria);

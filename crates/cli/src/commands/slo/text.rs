@@ -60,7 +60,7 @@ pub(super) fn status(checked: &CheckedSlo) -> String {
     rows.push(row("Burn rate", join(rates, ", ")));
     rows.extend(slo.alerts.iter().map(|it| row("Alert", alert(it))));
     if let Some(at) = slo.changed_at {
-        let note = format!("{}; earlier probes keep the earlier settings", seconds(at));
+        let note = format!("{}; earlier probes keep the earlier selection", seconds(at));
         rows.push(row("Changed", note));
     }
     let note = if slo.backfilling {
@@ -158,7 +158,12 @@ fn objective(slo: &SloStatus) -> String {
 
 /// Formats the indicator. It is rounded down, so that a missed objective never appears to be met.
 fn indicator(figures: &SloFigures) -> String {
-    let percent = |value: f64| format!("{}%", (value * 1e4 + 1e-6).floor() / 1e4);
+    let note = if figures.estimated {
+        " (estimated)"
+    } else {
+        ""
+    };
+    let percent = |value: f64| format!("{}%{note}", (value * 1e4 + 1e-6).floor() / 1e4);
     figures
         .indicator
         .map_or_else(|| "no data".to_owned(), percent)

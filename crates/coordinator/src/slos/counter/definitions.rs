@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use slo::internal::Terms;
-use store::{EvidenceKey, StoreError};
+use store::StoreError;
 
 use super::Counter;
 use crate::slos::definition::{self, Definition, MonitorIndex, Rules};
-use crate::slos::storage::{self, Backfill, Head};
+use crate::slos::storage::{self, Head};
 use crate::slos::{Tracked, now_ms};
 
 /// The part of a [`Definition`] that counting needs.
@@ -93,21 +93,24 @@ impl Counter {
             }
             exists
         });
-        let backfill = Backfill {
-            hour: EvidenceKey::hour_of(now_ms()),
-            through: state.watermark.position,
-        };
+        // The next scan starts at the watermark, and uses these monitors.
+        let selected_at = state.watermark.at / 1000;
         for ((name, definition), monitors) in definitions.into_iter().zip(monitors) {
+            let is_new = !state.slos.contains_key(&name);
             let slo = state.slos.entry(name.clone()).or_insert_with(|| {
                 let head = Head {
                     incarnation: definition.incarnation,
                     rules: definition.rules.clone(),
-                    backfill: Some(backfill),
                     ..Head::default()
                 };
-                self.writes.push(storage::head(&name, Some(&head)));
                 Tracked::new(head)
             });
+            if is_new || slo.head.backfill.take().is_some() {
+                slo.past.count_from_start(now_ms() / 1000);
+                slo.is_past_unstored = true;
+                self.writes.push(storage::head(&name, Some(&slo.head)));
+            }
+            slo.is_past_unstored |= slo.past.set_monitors(&monitors, selected_at);
             slo.monitors = monitors;
             if slo.head.rules != definition.rules {
                 slo.head.rules = definition.rules;
@@ -118,7 +121,7 @@ impl Counter {
     }
 
     /// Dates the changes of each SLO's objective and criteria.
-    pub(super) fn record_terms(&mut self) {
+    pub(super) fn record_terms(&self) {
         let mut state = self.slos.state.lock();
         for (name, definition) in definition::all(&self.slos.sources.resources) {
             let terms = Terms {
@@ -128,9 +131,8 @@ impl Counter {
             if let Some(slo) = state.slos.get_mut(&name)
                 && slo.head.incarnation == definition.incarnation
                 && slo.head.rules == definition.rules
-                && slo.past.set_terms(terms, now_ms() / 1000)
             {
-                self.writes.push(storage::past(&name, Some(slo)));
+                slo.is_past_unstored |= slo.past.set_terms(terms, now_ms() / 1000);
             }
         }
     }
