@@ -81,7 +81,7 @@ pub struct CheckedSlo {
     /// Those of `monitors` for which only the login is checked, because they have no credential.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub login_only: Vec<String>,
-    /// The share of the rolling window in which probes were counted, in percent.
+    /// The share of the rolling window with counted probes, maintenance or a false alarm, in percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_percent: Option<f64>,
     /// The same for the whole month of the report.
@@ -131,6 +131,10 @@ pub struct SloFigures {
     pub budget_minutes: f64,
     /// `budget_remaining` times the budget of the time that was measured, in minutes.
     pub budget_remaining_minutes: Option<f64>,
+    /// The share of the period that has only probes of maintenance or false alarms, in percent.
+    /// Absent if it is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub annotated_percent: Option<f64>,
     /// The scheduled probes that were not counted.
     pub excluded: SloExclusions,
     /// Whether some probes had expired when they were counted, so that their part of the figures
@@ -140,15 +144,16 @@ pub struct SloFigures {
 }
 
 impl SloFigures {
-    /// Returns the share of the period in which probes were counted, in percent. Returns `None`
-    /// if the remaining budget is unknown or exactly 0, because the share is derived from it.
+    /// Returns the share of the period with counted probes, maintenance or a false alarm, in percent.
+    /// Returns `None` if the remaining budget is unknown or exactly 0, because the share is derived from it.
     #[must_use]
     pub fn observed_percent(&self) -> Option<f64> {
-        if self.total == 0 {
-            return Some(0.0);
-        }
-
-        let share = self.budget_remaining_minutes? / self.budget_remaining? / self.budget_minutes;
+        let counted = if self.total == 0 {
+            0.0
+        } else {
+            self.budget_remaining_minutes? / self.budget_remaining? / self.budget_minutes
+        };
+        let share = counted + self.annotated_percent.unwrap_or_default() / 100.0;
         share
             .is_finite()
             .then(|| (share * 10_000.0 + 0.01).floor().min(10_000.0) / 100.0)

@@ -63,6 +63,7 @@ impl Objective {
         let budget_minutes = (length / MINUTE) as f64 * self.allowed_share();
         // A short sample says nothing about the rest of the period.
         let measured_budget = counts.measured.min(length / MINUTE) as f64 * self.allowed_share();
+        let annotated = (counts.annotated * MINUTE).min(length) as f64 / length as f64;
         let remaining = self.burn_rate(weights.bad, total).map(|rate| 1.0 - rate);
         SloFigures {
             total: counts.total(),
@@ -73,6 +74,7 @@ impl Objective {
             budget_remaining: remaining.map(round),
             budget_minutes: round(budget_minutes),
             budget_remaining_minutes: remaining.map(|share| round(share * measured_budget)),
+            annotated_percent: (annotated > 0.0).then(|| round(100.0 * annotated)),
             excluded: counts.excluded,
             estimated: counts.is_estimated,
         }

@@ -126,12 +126,27 @@ pub struct Counts {
     pub(crate) measured: u64,
     /// In the bucket of an hour, one bit for each measured minute.
     pub(crate) measured_minutes: u64,
+    /// Like `measured`, for the probes of maintenance and false alarms. A bucket leaves out the
+    /// minutes that are also measured.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) annotated: u64,
+    /// In the bucket of an hour, one bit for each minute with such a probe.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) annotated_minutes: u64,
     /// Whether any of the counts come from rollups.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_estimated: bool,
     /// The slots that excluded probes caused to be skipped.
     #[serde(skip)]
     pub(crate) excluded_skips: u64,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+const fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl Counts {

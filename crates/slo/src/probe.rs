@@ -45,6 +45,11 @@ pub struct Probe {
 }
 
 impl Probe {
+    /// Returns whether a person has accounted for the probe's time, which therefore counts as observed.
+    const fn is_annotated(&self) -> bool {
+        matches!(self.period, Period::Maintenance | Period::FalseAlarm)
+    }
+
     /// Returns whether the probe failed with the server's own error.
     pub(crate) const fn has_own_error(&self) -> bool {
         matches!(&self.outcome, Outcome::Failed(failure) if is_own_error(failure.reason))
@@ -204,9 +209,14 @@ pub fn count(
     timing: Timing,
     counts: &mut Counts,
 ) -> Grade {
+    let slots = timing.slots(probe);
+    let length = slots * timing.interval;
     if let Some(cause) = criteria.exclusion(probe, counts) {
         *cause += 1;
-        counts.excluded_skips += timing.slots(probe) - 1;
+        counts.excluded_skips += slots - 1;
+        if probe.is_annotated() {
+            counts.annotated = counts.annotated.max(length.div_ceil(MINUTE));
+        }
         return Grade::Excluded;
     }
     let is_regional = criteria.is_regional(probe);
@@ -215,11 +225,9 @@ pub fn count(
     if is_bad && may_alert {
         counts.by_monitor.add(monitor, 1);
     }
-    let slots = timing.slots(probe);
     for _ in 1..slots {
         criteria.add(probe, false, timing.interval, counts);
     }
-    let length = slots * timing.interval;
     counts.measured = counts.measured.max(length.div_ceil(MINUTE));
     // The next probe may take as long as this one, and one may be lost.
     let overdue_at = timing.at + 2 * length + MAX_DELAY;
@@ -248,6 +256,11 @@ pub fn estimate(
         counts.paged_bad += number;
     }
     counts.measured = counts.weights.total().div_ceil(MINUTE);
+    // Both kinds of minutes are marked from the start of the hour, and the measured ones take precedence.
+    let annotated = (counts.excluded.maintenance + counts.excluded.false_alarm) * interval;
+    if annotated > 0 {
+        counts.annotated = counts.measured + annotated.div_ceil(MINUTE);
+    }
     counts.is_estimated = true;
 }
 

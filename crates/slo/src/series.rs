@@ -61,13 +61,14 @@ pub struct Series {
 impl Series {
     /// Adds counts to the minute, hour and day that contain `at`. Returns the keys of these buckets.
     pub fn add(&mut self, at: u64, counts: &Counts) -> [BucketKey; 3] {
-        let measured = self.measure(at, counts);
+        let (measured, annotated) = self.measure(at, counts);
         Level::ALL.map(|level| {
             let key = (level, level.start(at));
             let bucket = self.buckets.entry(key).or_default();
             bucket.add_totals(counts);
             if level != Level::Minute {
                 bucket.measured += measured;
+                bucket.annotated = bucket.annotated.saturating_add_signed(annotated);
             }
             // Only alerts need the witnesses and monitors, and they do not read days.
             if level != Level::Day {
@@ -78,19 +79,26 @@ impl Series {
         })
     }
 
-    /// Marks the minutes that `counts` stand for, and returns how many of them are new. Minutes
-    /// beyond the end of the hour are taken from its start, so that a probe touches one bucket.
-    fn measure(&mut self, at: u64, counts: &Counts) -> u64 {
-        if counts.total() == 0 {
-            return 0;
-        }
+    /// Marks the minutes that `counts` stand for. Returns by how much the hour's measured and annotated
+    /// minutes change.
+    fn measure(&mut self, at: u64, counts: &Counts) -> (u64, i64) {
         let key = (Level::Hour, Level::Hour.start(at));
-        let known = &mut self.buckets.entry(key).or_default().measured_minutes;
-        let (before, first) = (known.count_ones(), at / MINUTE);
-        for minute in first..first + counts.measured.clamp(1, 60) {
-            *known |= 1 << (minute % 60);
+        let hour = self.buckets.entry(key).or_default();
+        let lengths = |hour: &Counts| {
+            let annotated = hour.annotated_minutes & !hour.measured_minutes;
+            (hour.measured_minutes.count_ones(), annotated.count_ones())
+        };
+
+        let (measured_before, annotated_before) = lengths(hour);
+        if counts.total() > 0 {
+            hour.measured_minutes |= minute_bits(at, counts.measured.max(1));
         }
-        u64::from(known.count_ones() - before)
+        hour.annotated_minutes |= minute_bits(at, counts.annotated);
+        let (measured, annotated) = lengths(hour);
+        (
+            u64::from(measured - measured_before),
+            i64::from(annotated) - i64::from(annotated_before),
+        )
     }
 
     /// Returns a bucket, or `None` if it is empty or was evicted.
@@ -169,6 +177,7 @@ impl Series {
         let mut sum = Counts::default();
         for (_, counts) in self.range(level, time) {
             sum.add_totals(counts);
+            sum.annotated += counts.annotated;
             let is_unmeasured = counts.measured == 0 && counts.total() > 0;
             sum.measured += if is_unmeasured {
                 level.seconds() / MINUTE
@@ -251,6 +260,13 @@ pub(crate) struct MonitorErrors {
     pub(crate) bad: u64,
     /// Number of buckets that have any of them.
     pub(crate) buckets: usize,
+}
+
+/// Returns one bit for each of `length` minutes from `at`. Minutes beyond the end of the hour are
+/// taken from its start, so that a probe touches one bucket.
+fn minute_bits(at: u64, length: u64) -> u64 {
+    let first = at / MINUTE;
+    (first..first + length.min(60)).fold(0, |bits, minute| bits | 1 << (minute % 60))
 }
 
 /// Returns the level and the starts of the buckets that cover the last `length` seconds.

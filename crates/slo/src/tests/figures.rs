@@ -131,3 +131,26 @@ fn a_finished_month_keeps_its_objective() {
     let objectives = [MARCH, april, may].map(|end| past.terms_before(end).unwrap().objective);
     assert_eq!(objectives, [99.5, 99.0, 70.0]);
 }
+
+#[test]
+fn a_perfect_day_with_maintenance_is_fully_observed() {
+    for (period, observed) in [
+        (Period::Maintenance, 100.0),
+        (Period::FalseAlarm, 100.0),
+        (Period::MeshAnomaly, 97.91),
+    ] {
+        let excluded = Probe {
+            period,
+            ..probe(None)
+        };
+        let mut series = Series::default();
+        // Another monitor has counted probes in the last ten minutes.
+        add_probes(&mut series, 0..40, 60, &excluded);
+        add_probes(&mut series, 30..24 * 60, 60, &probe(None));
+
+        let report = THREE_NINES.report(&series, Month::containing(MARCH), MARCH + DAY);
+        let day = &report.days[0].figures;
+        assert_eq!(day.observed_percent(), Some(observed), "{period:?}");
+        assert_eq!(day.budget_remaining_minutes, Some(1.41));
+    }
+}
