@@ -291,3 +291,19 @@ impl SloReport {
         }
     }
 }
+
+/// How an SLO fared over a period. The figures cover all monitors of the SLO.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SloResult {
+    /// Name of the SLO.
+    pub name: String,
+    /// The objective that applied at the end of the period, in percent.
+    pub objective: f64,
+    /// The share of good probes, in percent. Null if no probe was counted.
+    pub indicator: Option<f64>,
+    /// Whether the indicator reached the objective. Null if no probe was counted.
+    pub met: Option<bool>,
+    /// Whether the indicator is partly estimated from hourly rollups. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
+}

@@ -20,10 +20,10 @@ use std::sync::Arc;
 
 use alerting::internal::SloAlerts;
 use api_types::Time;
-use api_types::slos::{BurnAlert, CheckedSlo, SloStatus};
+use api_types::slos::{BurnAlert, CheckedSlo, SloResult, SloStatus};
 use parking_lot::Mutex;
 use slo::internal::{Alerts, Past, Staleness, is_countable, staleness};
-use slo::{Criteria, Month, Objective, Series};
+use slo::{Criteria, Month, Series};
 use store::{DynStore, EntryValue, Store as _, StoreError};
 use verdict::Ms;
 
@@ -118,17 +118,6 @@ impl Tracked {
             || recorded.is_some_and(|terms| terms.criteria != criteria)
     }
 
-    /// Returns the objective at the `end` of a period, or the `current` one if the period is not over.
-    fn objective_before(&self, end: u64, current: Objective, now: u64) -> Objective {
-        match self.past.terms_before(end) {
-            Some(terms) if end <= now => Objective {
-                percent: terms.objective,
-                ..current
-            },
-            Some(_) | None => current,
-        }
-    }
-
     fn selects(&self, monitor: &str) -> bool {
         let found = self
             .monitors
@@ -184,6 +173,32 @@ impl Slos {
         let definition = Definition::of(self.sources.resources.snapshot().slos.get(name)?);
         let month = month.unwrap_or_else(|| Month::containing(now_ms() / 1000));
         Some(self.summarise(name, &definition, Some(month)))
+    }
+
+    /// Returns the result of each SLO that existed in `period` and selected `monitor` in it, in name
+    /// order. The monitor may have been deleted since.
+    #[expect(dead_code, reason = "the uptime report will call it")]
+    pub(crate) fn results(&self, monitor: &str, period: &Range<Ms>) -> Vec<SloResult> {
+        let time = period.start / 1000..period.end.div_ceil(1000);
+        let now = now_ms() / 1000;
+        let definitions = definition::all(&self.sources.resources);
+        let state = self.state.lock();
+        let mut results = Vec::new();
+        for (name, definition) in &definitions {
+            // The incarnation is the time of creation.
+            if let Some(slo) = state.slos.get(name)
+                && slo.head.incarnation == definition.incarnation
+                && definition.incarnation < period.end
+                && !period.is_empty()
+                && slo.past.selected(monitor, &time)
+            {
+                results.push(
+                    slo.past
+                        .result(name, definition.objective, &slo.series, &time, now),
+                );
+            }
+        }
+        results
     }
 
     /// Plans to count a period again in each SLO that selected `monitor` in it, also in finished
@@ -246,7 +261,9 @@ impl Slos {
             alerts: slo.alerts.clone(),
             burn_down: month.map_or_else(Vec::new, |_| objective.burn_down(&slo.series, now)),
             report: month.map(|month| {
-                let objective = slo.objective_before(month.seconds().end, objective, now);
+                let objective = slo
+                    .past
+                    .objective_before(month.seconds().end, objective, now);
                 objective.report(&slo.series, month, now)
             }),
             ..SloStatus::default()

@@ -13,6 +13,7 @@ mod counts;
 mod freshness;
 mod pager;
 mod past;
+mod period;
 mod probe;
 mod recount;
 mod recovery;

@@ -75,6 +75,11 @@ impl Past {
         })
     }
 
+    /// Returns the start of the first day whose hours are retained, and have the day's criteria.
+    pub(crate) fn hours_since(&self, now: u64) -> u64 {
+        oldest_hour(now).max(self.criteria_since())
+    }
+
     /// Records the monitors, in name order, whose results count from now on. Returns `true` if they
     /// have changed.
     pub fn set_monitors(&mut self, selected: &[String], now: u64) -> bool {
@@ -135,7 +140,7 @@ impl Past {
         self.push(hours, Buckets::Window);
 
         // These days cannot be summed from hours, which have expired or have other criteria.
-        let summed_from = oldest_hour(now).max(self.criteria_since());
+        let summed_from = self.hours_since(now);
         let mut days = Level::Day.start(start)..end.next_multiple_of(DAY).min(summed_from);
         while !days.is_empty() {
             let month_end = Month::containing(days.start).seconds().end;

@@ -154,3 +154,46 @@ fn a_perfect_day_with_maintenance_is_fully_observed() {
         assert_eq!(day.budget_remaining_minutes, Some(1.41));
     }
 }
+
+#[test]
+fn a_period_is_judged_by_its_own_probes_and_objective() {
+    let mut past = internal::Past::default();
+    for (objective, at) in [(75.0, MARCH), (99.9, MARCH + 5 * DAY)] {
+        let criteria = Criteria::default();
+        past.set_terms(
+            internal::Terms {
+                objective,
+                criteria,
+            },
+            at,
+        );
+    }
+    let mut series = Series::default();
+    add_probes(&mut series, 0..60, 60, &probe(Some(Reason::TcpRefused)));
+    add_probes(&mut series, 60..240, 60, &probe(None));
+
+    for (hours, days_later, expected) in [
+        (0..24, 10, (75.0, Some(75.0), Some(true))),
+        (0..2, 10, (75.0, Some(50.0), Some(false))),
+        (1..24, 10, (75.0, Some(100.0), Some(true))),
+        (0..7 * 24, 10, (99.9, Some(75.0), Some(false))),
+        (24..48, 10, (75.0, None, None)),
+        // Only whole days remain.
+        (1..2, 100, (75.0, Some(75.0), Some(true))),
+        (23..47, 100, (75.0, None, None)),
+    ] {
+        let time = MARCH + hours.start * HOUR..MARCH + hours.end * HOUR;
+        let result = past.result(
+            "docs",
+            THREE_NINES,
+            &series,
+            &time,
+            MARCH + days_later * DAY,
+        );
+        assert_eq!(
+            (result.objective, result.indicator, result.met),
+            expected,
+            "{hours:?}"
+        );
+    }
+}
