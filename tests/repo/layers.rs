@@ -22,6 +22,7 @@ const LAYERS: &[&str] = &[
     "monitors",
     "history",
     "control",
+    "record",
     "notifications",
     "deploys",
     "slos",

@@ -26,8 +26,9 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("pages", &["model", "resource", "api-types"]),
     (
         "status-page",
-        &["model", "resource", "api-types", "verdict", "assessment"],
+        &["model", "resource", "api-types", "verdict", "record"],
     ),
+    ("record", &["model", "api-types", "verdict", "assessment"]),
     (
         "notify",
         &[
@@ -138,6 +139,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "slo",
             "deploy-gate",
             "pages",
+            "record",
             "status-page",
         ],
     ),
@@ -168,7 +170,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
 ];
 
 /// The sans-IO crates. They may not depend on a library that does IO, sleeps or generates randomness.
-const CORES: [&str; 17] = [
+const CORES: [&str; 18] = [
     "tokens",
     "assessment",
     "alerting",
@@ -185,6 +187,7 @@ const CORES: [&str; 17] = [
     "slo",
     "deploy-gate",
     "pages",
+    "record",
     "status-page",
 ];
 const NOT_IN_A_CORE: [&str; 8] = [

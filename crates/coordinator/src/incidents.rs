@@ -63,6 +63,7 @@ use crate::identity::acme::AcmeHealth;
 use crate::monitors::contracts::Contracts;
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::notifications::Notifier;
+use crate::record::Record;
 use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
 use crate::scheduling::placement::Placement;
@@ -82,6 +83,7 @@ pub(crate) struct Sources {
     pub(crate) file_edits: Arc<Edits>,
     pub(crate) status: StatusReader,
     pub(crate) access: AccessHistories,
+    pub(crate) record: Arc<Record>,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) placement: Arc<Placement>,
     pub(crate) fleet: Arc<Fleet>,
@@ -178,9 +180,10 @@ impl Edit<'_> {
         }
         for name in changed {
             match self.loaded.tracker.histories.get(&name) {
-                Some(history) => access.write().insert(name, history.clone()),
+                Some(history) => access.write().insert(name.clone(), history.clone()),
                 None => access.write().remove(&name),
             };
+            self.service.sources.record.handle_access(name);
         }
         let (engine, now) = (&self.loaded.tracker.engine, self.service.now());
         self.service.counter.lock().refresh(engine, now);

@@ -43,6 +43,7 @@ mod ingest;
 mod metrics;
 mod monitors;
 mod notifications;
+mod record;
 mod replica;
 mod reports;
 mod resources;

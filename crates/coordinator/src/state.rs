@@ -44,6 +44,7 @@ use crate::monitors::directory::{DirectorySync, MonitorDirectory};
 use crate::monitors::maintenance::Maintenance;
 use crate::monitors::registry::Registry;
 use crate::notifications::Notifier;
+use crate::record::Record;
 use crate::resources::Resources;
 use crate::scheduling::assignment::{Assigner, Assignments};
 use crate::scheduling::placement::Placement;
@@ -179,6 +180,7 @@ pub(crate) struct Diagnostics {
 #[derive(Debug)]
 pub(crate) struct Features {
     pub(crate) changes: Arc<Changes>,
+    pub(crate) record: Arc<Record>,
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) deploys: Arc<Deploys>,
     pub(crate) slos: Arc<Slos>,

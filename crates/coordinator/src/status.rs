@@ -1,6 +1,7 @@
 //! The in-memory state of every monitor, built from the evidence that agents upload.
 
 pub(crate) mod access_histories;
+pub(crate) mod backlogs;
 pub(crate) mod detail;
 pub(crate) mod excuses;
 pub(crate) mod failures;

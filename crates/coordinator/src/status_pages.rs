@@ -5,11 +5,9 @@
 
 mod current;
 mod files;
-mod gaps;
-mod recorder;
-mod timelines;
+mod members;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -19,7 +17,7 @@ use parking_lot::Mutex;
 use resource::internal::Logo;
 use resource::{Kind, Resource, StatusPageSpec};
 use status_page::Page;
-use status_page::internal::{ACKNOWLEDGED, Extras, View, may_show, revised};
+use status_page::internal::{ACKNOWLEDGED, Extras, Timelines, View, may_show, revised};
 use store::{DynStore, StoreError};
 use tokio::time::Instant;
 use url::Url;
@@ -28,13 +26,12 @@ use crate::base::clock::unix_ms;
 use crate::base::public_names::{PrivateNames, PublicNames};
 use crate::incidents::{Filter, Incidents};
 use crate::monitors::maintenance::MaintenanceSchedule;
+use crate::record::{Audience, Record};
 use crate::resources::Resources;
 use crate::scheduling::assignment::Assignments;
-use crate::status::access_histories::AccessHistories;
 use crate::status::reader::StatusReader;
 pub(crate) use files::{File, Files};
-use recorder::Recorder;
-pub(crate) use timelines::Timelines;
+use members::{Membership, Memberships};
 
 /// A page is rendered again at this age, even if nothing has changed.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(30);
@@ -61,7 +58,7 @@ pub(crate) struct Sources {
     pub(crate) store: DynStore,
     pub(crate) resources: Arc<Resources>,
     pub(crate) status: StatusReader,
-    pub(crate) access: AccessHistories,
+    pub(crate) record: Arc<Record>,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) maintenance: Arc<MaintenanceSchedule>,
     pub(crate) incidents: Arc<Incidents>,
@@ -80,7 +77,7 @@ pub(crate) struct Addresses {
 #[derive(Debug)]
 pub(crate) struct StatusPages {
     sources: Sources,
-    recorder: Recorder,
+    memberships: Memberships,
     addresses: Addresses,
     /// The origin of the public listener, once it is serving.
     listener: OnceLock<String>,
@@ -98,10 +95,10 @@ struct Cache {
 }
 
 impl StatusPages {
-    /// Creates the service and loads the recorded history.
+    /// Creates the service and loads the monitors that the pages have had.
     pub(crate) async fn load(sources: Sources, addresses: Addresses) -> Result<Self, StoreError> {
         Ok(Self {
-            recorder: Recorder::load(&sources.store).await?,
+            memberships: Memberships::load(&sources.store).await?,
             sources,
             addresses,
             listener: OnceLock::new(),
@@ -109,9 +106,9 @@ impl StatusPages {
         })
     }
 
-    /// Records the history of the pages until it is aborted.
+    /// Records the monitors of the pages until it is aborted.
     pub(crate) async fn run(self: Arc<Self>) {
-        self.recorder.run(&self.sources).await;
+        self.memberships.run(&self.sources).await;
     }
 
     /// Records the address of the public listener.
@@ -246,17 +243,16 @@ impl StatusPages {
         cache
     }
 
-    /// Updates the recorder, and returns the internal incidents of a page's monitors.
-    async fn read_incidents(&self, page: &Spec) -> Result<Vec<Incident>, StoreError> {
-        self.recorder.update(&self.sources).await?;
-        let filter = |view: View| Filter {
-            monitors: Some(view.members.monitors().map(str::to_owned).collect()),
+    /// Updates the logs of a page's monitors, and returns their internal incidents.
+    async fn read_incidents(&self, view: View<'_>) -> Result<Vec<Incident>, StoreError> {
+        let monitors = BTreeSet::from_iter(view.members.monitors().map(str::to_owned));
+        self.sources.record.refresh_cached(&monitors).await?;
+        let filter = Filter {
+            monitors: Some(monitors),
             from: Some(view.first_day()),
             limit: MAX_INCIDENTS,
             ..Filter::default()
         };
-        let now = unix_ms(telemetry::clock::wall());
-        let filter = self.recorder.view(page, now, filter).await;
 
         // A page shows only the notes and responses that were written for its own monitors.
         let is_shown = |name: &str| filter.monitors.iter().any(|own| own.contains(name));
@@ -264,8 +260,21 @@ impl StatusPages {
 
         let marks = self.sources.incidents.false_alarms().await?;
         incidents.retain(|incident| marks.of(incident).is_none());
-        self.recorder.set_false_alarms(marks.into_periods()).await;
         Ok(incidents)
+    }
+
+    /// Returns the timelines of a page's monitors, from the logs in memory.
+    async fn timelines(&self, membership: &Membership) -> Timelines {
+        let (record, mut timelines) = (&self.sources.record, Timelines::new());
+        for name in BTreeSet::from_iter(membership.members.monitors()) {
+            if let Some(history) = record.cached(name) {
+                let audience =
+                    Audience::PageSince(membership.joined_at.get(name).copied().unwrap_or(0));
+                timelines.insert(name.to_owned(), record.timeline_of(&history, audience));
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+        timelines
     }
 
     /// Returns a page without its history. This needs no store, so a page neither fails nor stays
@@ -274,25 +283,22 @@ impl StatusPages {
         &self,
         page: &Spec,
         incidents: Option<&[Incident]>,
-        now: u64,
+        view: View<'_>,
     ) -> (Page, Extras) {
-        let (recorder, spec) = (&self.recorder, &page.spec);
-        let read = |view: View| view.page(&page.name, incidents);
-        let mut public = recorder.view(page, now, read).await;
+        let spec = &page.spec;
+        let mut public = view.page(&page.name, incidents);
         public.url = self.published_url(page);
         let options = self.sources.resources.options(Kind::StatusPage, &page.name);
         let mut extras = current::extras(&self.sources, spec, &options, &public);
         extras.revised = revised(&public.incidents, incidents.unwrap_or_default());
-        extras.unobserved = recorder.gaps.unobserved(&public.incidents, now);
+        extras.unobserved = view.unobserved(&public.incidents);
         public.maintenance = current::maintenance(&self.sources, spec, &public, &mut extras).await;
         if !spec.regions.is_empty() {
             for (shown, component) in public.components.iter_mut().zip(&spec.components) {
-                let states = |view: View| {
-                    let monitors = component.monitors.iter();
-                    let states = monitors.map(|id| (id.clone(), view.state(id.as_str())));
-                    states.collect()
-                };
-                let states = recorder.view(page, now, states).await;
+                let monitors = component.monitors.iter();
+                let states = monitors
+                    .map(|id| (id.clone(), view.state(id.as_str())))
+                    .collect();
                 shown.regions = current::regions(&self.sources, spec, states).await;
             }
         }
@@ -302,15 +308,24 @@ impl StatusPages {
     /// Renders the page if it has changed or expired. Returns the time of the next check.
     async fn refresh(&self, page: &Spec, cache: &mut Cache) -> anyhow::Result<Instant> {
         let (mut started, mut min_interval) = (Instant::now(), MIN_CHECK_INTERVAL);
-        match self.read_incidents(page).await {
+        let membership = self.memberships.of(&self.sources, &page.name);
+        let mut view = View {
+            spec: &page.spec,
+            members: &membership.members,
+            timelines: &Timelines::new(),
+            now: unix_ms(telemetry::clock::wall()),
+        };
+        match self.read_incidents(view).await {
             Ok(incidents) => cache.incidents = Some(incidents),
             Err(error) => {
                 tracing::warn!(page = %page.name, %error, "cannot read the incidents of a status page");
                 (started, min_interval) = (Instant::now(), RETRY_DELAY);
             }
         }
-        let now = unix_ms(telemetry::clock::wall());
-        let current = self.current(page, cache.incidents.as_deref(), now).await;
+        view.now = unix_ms(telemetry::clock::wall());
+        let timelines = self.timelines(&membership).await;
+        view.timelines = &timelines;
+        let current = self.current(page, cache.incidents.as_deref(), view).await;
         let unchanged = cache.built.as_mut().and_then(|(files, shown)| {
             shown.0.updated = current.0.updated;
             (*shown == current && started < files.built_at + MAX_AGE).then_some(files.built_at)
@@ -318,7 +333,7 @@ impl StatusPages {
         if unchanged.is_none() {
             let (mut public, extras) = current.clone();
             for (component, spec) in public.components.iter_mut().zip(&page.spec.components) {
-                component.days = self.recorder.view(page, now, |view| view.days(spec)).await;
+                component.days = view.days(spec);
                 tokio::task::yield_now().await;
             }
             let options = self.sources.resources.options(Kind::StatusPage, &page.name);

@@ -21,7 +21,7 @@ mod wording;
 pub use askama::Error;
 pub use badge::{badge, icon};
 pub use feed::feed;
-pub use history::{Change, Day, days, uptime};
+pub use history::{Day, uptime};
 pub use html::{SCRIPT, STYLESHEET, html};
 pub use page::{Component, Incident, Maintenance, Page, Region, State, Update, UpdateKind};
 pub use statuspage::{status_json, summary_json};

@@ -254,7 +254,8 @@ impl Examination {
 
     /// Returns whether a failure is certainly not one of the agent's network. The server's own response
     /// needs no self-test for that.
-    pub(crate) fn attests_fully(self, reason: Reason, host: &HostFacts) -> bool {
+    #[must_use]
+    pub fn attests_fully(self, reason: Reason, host: &HostFacts) -> bool {
         self.network == Attested::Full || !Excuse::CutOff.can_cause(reason, host)
     }
 }

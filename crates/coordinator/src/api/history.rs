@@ -24,6 +24,7 @@ use window::internal::uptime;
 use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
 
 use super::Shared;
+use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::{Query, invalid_query};
@@ -31,10 +32,12 @@ use crate::base::clock::unix_ms;
 use crate::credentials::lapses::Lapses;
 use crate::history::grades::{excuse_block, graded, is_served};
 use crate::history::tools::ToolReader;
+use crate::record::Audience;
 use params::HistoryQuery;
 
 pub(super) async fn history(
     State(state): Shared,
+    Extension(caller): Extension<Caller>,
     Id(id): Id,
     by_region: Option<Extension<ByRegion>>,
     query: Result<Query, Problem>,
@@ -89,8 +92,12 @@ pub(super) async fn history(
     let period = query.range.start * 1000..query.range.end * 1000;
     let observed_percent = state
         .features
-        .status_pages
-        .availability(&monitor, [period])
+        .record
+        .availability(
+            &monitor,
+            [period],
+            Audience::of_key(caller.monitors.as_ref()),
+        )
         .await
         .ok()
         .map(|[availability]| availability.observed_percent);

@@ -23,6 +23,7 @@ use super::query::{DEFAULT_LIMIT, Query, invalid_query, quoted};
 use super::statuses::{cursor, parse_cursor};
 use super::{Shared, slos};
 use crate::base::clock::{duration_ms, unix_ms};
+use crate::record::Audience;
 use crate::reports::past_status::PastReader;
 use crate::reports::uptime::{Periods, UptimeReader};
 use crate::state::AppState;
@@ -56,11 +57,11 @@ pub(super) async fn uptime(
         monitors: Vec::new(),
         next_cursor: (names.len() > limit).then(|| cursor(&names[limit - 1])),
     };
-    let timelines = state.features.status_pages.timelines().await?;
     let reader = UptimeReader::new(
         &state.store,
         &state.evidence.rollups,
-        timelines,
+        &state.features.record,
+        Audience::of_key(caller.monitors.as_ref()),
         &periods,
         now,
     );
@@ -204,7 +205,7 @@ pub(super) async fn past_status(
         store: &state.store,
         rollups: &state.evidence.rollups,
         incidents: &state.features.incidents,
-        pages: &state.features.status_pages,
+        record: &state.features.record,
         allowed: caller.monitors.as_ref(),
         now,
     };

@@ -48,6 +48,10 @@ impl DataTasks {
         abortable.spawn("evaluation", evaluation.clone().run());
         abortable.spawn("contracts", data.contracts.clone().run());
         abortable.spawn("checkpoints", data.checkpoints.clone().run());
+        let (states, store) = (data.states.clone(), data.store.clone());
+        abortable.spawn("late-results", async move {
+            states.late_results.run(&store).await
+        });
         let (ledger, durable) = (data.ledger.clone(), data.store.durable());
         let shutdown = data.shutdown.clone();
         abortable.spawn("store-watch", async move {

@@ -3,6 +3,7 @@
 mod deploys;
 mod incidents;
 mod notifications;
+mod record;
 mod slos;
 mod status_pages;
 mod ui;
@@ -35,14 +36,16 @@ pub(super) struct Parts<'a> {
 
 /// Creates the services and loads their stored state.
 pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
+    let record = record::build(parts).await?;
     let notifier = notifications::build(parts).await?;
     let deploys = deploys::build(parts, &notifier).await?;
     let slos = slos::build(parts).await?;
-    let incidents = incidents::build(parts, &notifier, &deploys, &slos).await?;
-    let status_pages = status_pages::build(parts, &incidents).await?;
-    notifier.set_last_active(status_pages.gaps().last_tick());
+    let incidents = incidents::build(parts, &record, &notifier, &deploys, &slos).await?;
+    let status_pages = status_pages::build(parts, &record, &incidents).await?;
+    notifier.set_last_active(record.gaps().last_tick());
     Ok(Features {
         changes: Arc::new(Changes::new(parts.store.clone())),
+        record,
         notifier,
         deploys,
         slos,
@@ -70,6 +73,7 @@ pub(super) async fn start_paging(
 
 /// Starts the other background tasks of the services. They can be aborted at any await point.
 pub(super) fn spawn(state: &AppState, tasks: &mut TaskGroup) {
+    record::spawn(state, tasks);
     deploys::spawn(state, tasks);
     slos::spawn(state, tasks);
     incidents::spawn(state, tasks);

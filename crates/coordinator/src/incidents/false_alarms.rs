@@ -8,17 +8,18 @@ use api_types::failures::FalseAlarm;
 use api_types::incidents::{Incident, MemberState, NewNote};
 use incident::Ms;
 use incident::internal::Author;
+use record::failing_periods;
 use serde::{Deserialize, Serialize};
-use status_page::internal::failing_periods;
 use store::{Store as _, StoreError, Transaction};
 
 use super::Incidents;
 use super::actions::{ActionError, clean};
 use crate::base::table::{OnCorrupt, Table};
+use crate::record::annotations::FALSE_ALARMS;
 
 const MAX_REASON: usize = 500;
 /// The marks of whole incidents by their number, and those of single members by [`member_key`].
-const MARKS: Table<Mark> = Table::named("false-alarms", OnCorrupt::Skip);
+const MARKS: Table<Mark> = Table::new(FALSE_ALARMS, OnCorrupt::Skip);
 
 fn member_key(id: u64, monitor: &str) -> String {
     format!("{id}/{monitor}")
@@ -51,11 +52,6 @@ impl Marks {
             });
             marks.collect::<Option<Vec<_>>>()?.pop()
         })
-    }
-
-    /// Returns the periods that public histories omit, each with its monitor.
-    pub(crate) fn into_periods(self) -> Vec<(String, Range<Ms>)> {
-        self.0.into_values().flat_map(|mark| mark.periods).collect()
     }
 
     /// Adds the deletion of these marks to `transaction`.
@@ -165,6 +161,7 @@ impl Incidents {
             }
         }
         let _ = self.sources.store.commit(known.delete(transaction)).await?;
+        self.sources.record.reload_annotations().await?;
 
         let note = NewNote {
             text,

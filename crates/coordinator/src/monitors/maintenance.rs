@@ -2,6 +2,7 @@
 //! ends. Probing continues during maintenance.
 
 mod calendar;
+mod occurrences;
 pub(crate) mod overlaps;
 pub(crate) mod plans;
 mod stored;
@@ -25,9 +26,11 @@ use crate::monitors::registry::RegistryError;
 use crate::scheduling::assignment::Assignments;
 use crate::scheduling::placement::{Placement, Update};
 use calendar::{Span, Window};
+use occurrences::Reports;
 use plans::Plan;
 
 pub(crate) use calendar::problems;
+pub(crate) use occurrences::Occurrences;
 
 /// Maximum time between checks, so that a change of the wall clock is noticed.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -91,6 +94,8 @@ pub(crate) struct MaintenanceSchedule {
     state: Mutex<State>,
     /// Notified when maintenance is declared, changed or cancelled.
     changed: Notify,
+    /// Notified when occurrences are reported.
+    reported: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -102,6 +107,8 @@ struct State {
     unreadable: BTreeSet<MonitorId>,
     /// Time of the latest check.
     checked: Timestamp,
+    /// `None` in a replica that only follows the schedule.
+    reports: Option<Reports>,
 }
 
 #[derive(Debug, Default)]
@@ -212,7 +219,11 @@ impl MaintenanceSchedule {
     /// Returns the monitors that are due for a check, each with whether it is in maintenance, and
     /// the time of the next check.
     pub(crate) fn poll(&self, now: Timestamp) -> (Vec<(MonitorId, bool)>, Option<Timestamp>) {
-        let mut state = self.lock();
+        let state = &mut *self.lock();
+        let stopped_at = state
+            .reports
+            .as_mut()
+            .and_then(|reports| reports.stopped_at.take());
         if now < state.checked {
             state.handle_clock_set_back(now);
         }
@@ -225,6 +236,14 @@ impl MaintenanceSchedule {
             };
             let (active, next) = known.at(now);
             known.due = next;
+            if let Some(reports) = &mut state.reports {
+                // A check is late if the process was suspended. A change applies from now on.
+                let since = stopped_at.unwrap_or(if due == Timestamp::MIN { now } else { due });
+                reports
+                    .unstored
+                    .push((id.clone(), known.occurrences(since, now)));
+                self.reported.notify_one();
+            }
             checked.push((id.clone(), active.is_some()));
             let is_over =
                 known.windows.is_empty() && known.manual.is_none() && known.plans.is_empty();

@@ -227,6 +227,13 @@ impl RemoteDetails for Owners {
         Some(self.clock.wall_at(since.into_std()))
     }
 
+    fn unserved_shards(&self) -> std::collections::BTreeSet<u16> {
+        let routes = self.routes.lock();
+        let shards = (0..).zip(routes.iter());
+        let unserved = shards.filter(|(_, route)| route.is_stale || route.reported.is_none());
+        unserved.map(|(shard, _)| shard).collect()
+    }
+
     fn last_evidence(&self) -> Option<Ms> {
         Some(self.last_evidence.load(Ordering::Relaxed)).filter(|at| *at > 0)
     }

@@ -16,7 +16,7 @@ use crate::control::transitions;
 use crate::history::probes::{EvidenceCursor, Stored};
 use crate::history::rollups::Rollups;
 use crate::incidents::Incidents;
-use crate::status_pages::StatusPages;
+use crate::record::Record;
 
 /// Probes are read this far beyond the window, to find the ends of a failure.
 const MARGIN: Ms = 600_000;
@@ -26,7 +26,7 @@ pub(crate) struct PastReader<'a> {
     pub(crate) store: &'a DynStore,
     pub(crate) rollups: &'a Rollups,
     pub(crate) incidents: &'a Incidents,
-    pub(crate) pages: &'a StatusPages,
+    pub(crate) record: &'a Record,
     /// The monitors to which the reader's key is restricted.
     pub(crate) allowed: Option<&'a BTreeSet<String>>,
     pub(crate) now: Ms,
@@ -72,7 +72,7 @@ impl PastReader<'_> {
             }
         }
 
-        let gaps = self.pages.gaps();
+        let gaps = self.record.gaps();
         let (mut transitions, transitions_evicted) =
             transitions::since(self.store, &monitor.id, 0).await?;
         gaps.steps.truncate(&mut transitions, at, self.now);

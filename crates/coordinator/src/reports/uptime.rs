@@ -13,7 +13,7 @@ use window::Rollup;
 
 use super::totals::Cover;
 use crate::history::rollups::Rollups;
-use crate::status_pages::Timelines;
+use crate::record::{Audience, Record};
 
 /// The period of a report, and the one that it is compared with.
 pub(crate) struct Periods {
@@ -24,7 +24,8 @@ pub(crate) struct Periods {
 /// Reads the monitors of one report.
 pub(crate) struct UptimeReader<'a> {
     store: &'a DynStore,
-    timelines: Timelines<'a>,
+    record: &'a Record,
+    audience: Audience,
     periods: &'a Periods,
     current: Cover,
     previous: Cover,
@@ -34,7 +35,8 @@ impl<'a> UptimeReader<'a> {
     pub(crate) fn new(
         store: &'a DynStore,
         rollups: &Rollups,
-        timelines: Timelines<'a>,
+        record: &'a Record,
+        audience: Audience,
         periods: &'a Periods,
         now: Ms,
     ) -> Self {
@@ -45,7 +47,8 @@ impl<'a> UptimeReader<'a> {
         let previous = Cover::of(&(periods.previous.start..boundary), rollups, now);
         Self {
             store,
-            timelines,
+            record,
+            audience,
             periods,
             current,
             previous,
@@ -53,10 +56,10 @@ impl<'a> UptimeReader<'a> {
     }
 
     pub(crate) async fn read(&self, monitor: &MonitorId) -> Result<MonitorReport, StoreError> {
-        let (timeline, oldest) = self
-            .timelines
-            .read(monitor, self.periods.previous.start)
-            .await?;
+        let both = self.periods.previous.start..self.periods.current.end;
+        let history = self.record.history(monitor, &both).await?;
+        let timeline = self.record.timeline_of(&history, self.audience);
+        let oldest = history.truncated_at().filter(|at| *at > both.start);
         let eviction = oldest.map(|at| {
             format!(
                 "The states before {:.0} are no longer stored, and count as unobserved.",
@@ -77,7 +80,11 @@ impl<'a> UptimeReader<'a> {
             monitor: monitor.to_string(),
             current: timeline.availability(&self.periods.current),
             previous: timeline.availability(&self.periods.previous),
-            outages: timeline.outages(&self.periods.current),
+            outages: timeline
+                .outages(&self.periods.current)
+                .into_iter()
+                .map(Into::into)
+                .collect(),
             regions: regions.collect(),
             notes: Vec::from_iter(eviction),
         })

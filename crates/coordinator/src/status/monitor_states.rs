@@ -99,6 +99,7 @@ pub(crate) struct MonitorStates {
     pub(crate) clock: MonotonicClock,
     /// Durations of MCP operations and probe traces, for OTLP push targets.
     pub(crate) operations: Operations,
+    pub(crate) late_results: super::backlogs::Backlogs,
     pub(crate) contract_queue: contract::ContractQueue,
     pub(crate) review_cache: contract::ReviewCache,
     state: Mutex<State>,
@@ -152,6 +153,7 @@ impl MonitorStates {
         Self {
             clock,
             operations: Operations::default(),
+            late_results: super::backlogs::Backlogs::default(),
             state: Mutex::new(State {
                 summaries: Arc::clone(&summaries),
                 clock: Some(clock),

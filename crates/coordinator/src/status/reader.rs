@@ -4,7 +4,7 @@
 //! monitors therefore use the table of summaries, and a read of one monitor's detail can fail.
 //! Every replica tracks the health of all agents, so those reads are always local.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +57,11 @@ pub(crate) trait RemoteDetails: Debug + Send + Sync {
     /// Implements [`StatusReader::unserved_since`].
     fn unserved_since(&self) -> Option<Ms> {
         None
+    }
+
+    /// Implements [`StatusReader::unserved_shards`].
+    fn unserved_shards(&self) -> BTreeSet<u16> {
+        BTreeSet::new()
     }
 
     /// Returns when the last outcome arrived at any replica, or `None` if none has.
@@ -239,6 +244,14 @@ impl StatusReader {
     /// Returns since when a shard of the cluster has been without an owner that reports, if one is.
     pub(crate) fn unserved_since(&self) -> Option<Ms> {
         self.remote.as_ref()?.unserved_since()
+    }
+
+    /// Returns the shards of the cluster that are without an owner that reports.
+    pub(crate) fn unserved_shards(&self) -> BTreeSet<u16> {
+        self.remote
+            .as_ref()
+            .map(|it| it.unserved_shards())
+            .unwrap_or_default()
     }
 
     /// Returns whether the store keeps rejecting a transition, on any replica.

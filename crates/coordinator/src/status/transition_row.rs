@@ -8,6 +8,7 @@ use verdict::internal::{EpisodeAges, add_ages, take_ages};
 use verdict::{Evidence, Transition};
 
 use crate::base::clock::unix_ms;
+use crate::base::token_hash;
 
 /// The reason of a deleted monitor's last transition.
 const DELETED: &str = "deleted";
@@ -26,9 +27,33 @@ pub(crate) struct Row {
     /// The times of the episode. After decoding, `change` has them. Releases up to 0.8.0 do not write them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     episode: Option<EpisodeAges>,
+    /// In a deletion, the [`url_fingerprint`] of the monitor. Releases up to 0.10.0 do not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) url_fingerprint: Option<String>,
+}
+
+/// Returns a hash of a URL, which can hold a credential.
+pub(crate) fn url_fingerprint(url: &str) -> String {
+    token_hash::hash(url)
 }
 
 impl Row {
+    fn new(transition: &Transition, place: Option<&str>) -> Self {
+        let mut change = transition.clone();
+        Self {
+            version: 1,
+            episode: take_ages(&mut change.evidence),
+            change,
+            place: place.map(str::to_owned),
+            url_fingerprint: None,
+        }
+    }
+
+    /// Returns whether this is the last transition of a deleted monitor.
+    pub(crate) fn is_deletion(&self) -> bool {
+        self.change.reason.as_deref() == Some(DELETED)
+    }
+
     /// Decodes transition number `seq` of a monitor. Logs a warning and returns `None` if it is
     /// invalid.
     pub(crate) fn decode(monitor: &MonitorId, seq: u64, bytes: &[u8]) -> Option<Self> {
@@ -44,14 +69,7 @@ impl Row {
 
 /// Encodes a transition for the store.
 pub(crate) fn encode(transition: &Transition, place: Option<&str>) -> Result<Vec<u8>, StoreError> {
-    let mut change = transition.clone();
-    let row = Row {
-        version: 1,
-        episode: take_ages(&mut change.evidence),
-        change,
-        place: place.map(str::to_owned),
-    };
-    serde_json::to_vec(&row).map_err(StoreError::permanent)
+    serde_json::to_vec(&Row::new(transition, place)).map_err(StoreError::permanent)
 }
 
 /// Encodes the transition that ends a monitor's verdict when the monitor is deleted. As for a pause,
@@ -76,5 +94,15 @@ pub(crate) async fn deletion(store: &DynStore, monitor: &MonitorId) -> Result<Ve
             ..Evidence::default()
         },
     };
-    encode(&transition, None)
+    let url = store
+        .monitor(monitor)
+        .await
+        .ok()
+        .flatten()
+        .map(|it| it.spec.url.to_string());
+    let row = Row {
+        url_fingerprint: url.as_deref().map(url_fingerprint),
+        ..Row::new(&transition, None)
+    };
+    serde_json::to_vec(&row).map_err(StoreError::permanent)
 }

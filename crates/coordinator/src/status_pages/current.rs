@@ -1,4 +1,4 @@
-//! Reads the parts of a page that the recorder does not have: regions, maintenance and options.
+//! Reads the parts of a page that the record does not have: regions, maintenance and options.
 
 use std::collections::BTreeMap;
 

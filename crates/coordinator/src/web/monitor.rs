@@ -24,6 +24,7 @@ use super::failure::Failure;
 use super::visit::{Page, Visit, done};
 use super::{charts, phases, probes, tool_lists};
 use crate::base::clock::unix_ms;
+use crate::record::Audience;
 
 /// How long a page waits for the agents' reports. The request itself times out after 30 s.
 pub(super) const PROBE_TIMEOUT: &str = "25s";
@@ -127,8 +128,9 @@ async fn uptime(visit: &Visit, monitor: &model::MonitorId, period: Period) -> Op
         now.saturating_sub(MONTH_MS)..now,
     ];
 
-    let pages = &visit.state().features.status_pages;
-    let [own, month] = pages.availability(monitor, periods).await.ok()?;
+    let record = &visit.state().features.record;
+    let audience = Audience::of_key(visit.key.monitors.as_ref());
+    let [own, month] = record.availability(monitor, periods, audience).await.ok()?;
     let has_month = month.observed_percent >= MIN_OBSERVED_PERCENT;
 
     Some(Uptime {

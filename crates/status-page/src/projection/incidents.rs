@@ -1,6 +1,6 @@
 //! Derives the public incidents of a page.
 //!
-//! An outage starts, changes and ends as its monitor's log says. An internal incident only groups
+//! An outage starts, changes and ends as its monitor's timeline says. An internal incident only groups
 //! outages, names the group, and adds what people did. Any other internal incident is public only
 //! if it has a public note.
 
@@ -119,8 +119,13 @@ fn group<'a>(
     let (mut groups, mut unnamed) = (BTreeMap::<u64, Group<'a>>::new(), Vec::new());
     for (component, spec) in view.spec.components.iter().enumerate() {
         for (monitor, left_at) in view.members.of(&spec.name) {
+            // Without its timeline, it is not known which of a name's incidents the page may show.
+            let Some(timeline) = view.timelines.get(monitor) else {
+                continue;
+            };
+            let shown = timeline.visible_from()..left_at.unwrap_or(Ms::MAX);
             let mut own = by_monitor.get(monitor).cloned().unwrap_or_default();
-            own.retain(|(it, _)| left_at.is_none_or(|end| ms(it.opened_at) < end));
+            own.retain(|(it, _)| shown.contains(&ms(it.opened_at)));
             for &(incident, member) in &own {
                 groups.entry(incident.id).or_default().parts.push(Part {
                     member,
@@ -128,10 +133,7 @@ fn group<'a>(
                     left_at,
                 });
             }
-            let Some(log) = view.logs.get(monitor) else {
-                continue;
-            };
-            for mut episode in Episode::all(monitor, component, log, left_at, &own) {
+            for mut episode in Episode::all(monitor, component, timeline, left_at, &own) {
                 let about = own.iter().filter(|(it, member)| episode.is_in(it, member));
                 let about: Vec<&Internal> = about.map(|(incident, _)| *incident).collect();
                 let (Some(first), Some(last)) = (about.first(), about.last()) else {

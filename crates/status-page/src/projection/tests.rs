@@ -1,12 +1,13 @@
 //! Drives the core with the real incident engine.
 
-mod clock;
+use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity};
 use incident::internal::{Author, Engine};
 use incident::{Manual, MonitorInfo, Note, VerdictChange};
 use model::verdict::Verdict::{self, AuthWalled, Degraded, Outage, Regional, Unknown, Up};
+use record::{Annotations, Context, Gaps, Log, Timeline, failing_periods};
 use resource::{ComponentSpec, StatusPageSpec};
 use verdict::{Evidence, Transition};
 
@@ -21,7 +22,10 @@ const TTL: Ms = 30_000;
 struct World {
     spec: StatusPageSpec,
     members: Members,
-    logs: Logs,
+    logs: BTreeMap<String, Log>,
+    annotations: Annotations,
+    /// Whether a replica evaluates the monitors, and when none did.
+    shard: Gaps,
     gaps: Gaps,
     engine: Engine,
     now: Ms,
@@ -95,7 +99,9 @@ impl World {
         let mut world = Self {
             spec: StatusPageSpec::new("Status", vec![component("a"), component("b")]),
             members: Members::default(),
-            logs: Logs::new(),
+            logs: BTreeMap::new(),
+            annotations: Annotations::default(),
+            shard: Gaps::default(),
             gaps: Gaps::default(),
             engine: Engine::default(),
             now: START,
@@ -127,20 +133,39 @@ impl World {
         self.logs.entry(monitor.to_owned()).or_default()
     }
 
-    fn view(&self) -> View<'_> {
-        View {
+    fn timelines(&self) -> Timelines {
+        let context = Context {
+            gaps: &[&self.gaps, &self.shard],
+            annotations: &self.annotations,
+            verdict: Some((Up, 0)),
+            access: None,
+            now: self.now,
+        };
+        let logs = self.logs.iter();
+        logs.map(|(name, log)| (name.clone(), Timeline::new(log, context)))
+            .collect()
+    }
+
+    fn view<T>(&self, read: impl FnOnce(View<'_>) -> T) -> T {
+        read(View {
             spec: &self.spec,
             members: &self.members,
-            logs: &self.logs,
-            gaps: &self.gaps,
+            timelines: &self.timelines(),
             now: self.now,
-        }
+        })
+    }
+
+    /// Returns the last day of component A.
+    fn today(&self) -> crate::Day {
+        self.view(|view| view.days(&self.spec.components[0]))
+            .pop()
+            .unwrap()
     }
 
     fn page(&self) -> Page {
         let records = self.engine.records();
         let internal: Vec<_> = records.map(|record| record.render(|_| true)).collect();
-        self.view().page("main", Some(&internal))
+        self.view(|view| view.page("main", Some(&internal)))
     }
 
     /// Returns the titles in the feed.
@@ -153,7 +178,7 @@ impl World {
 
     /// Returns the minutes of uptime and of outage of component A.
     fn minutes(&self) -> (i64, i64) {
-        let today = self.view().days(&self.spec.components[0]).pop().unwrap();
+        let today = self.today();
         let served = today.operational + today.degraded + today.partial_outage;
         (served.as_mins(), today.outage.as_mins())
     }
@@ -318,7 +343,7 @@ fn internal_matters_are_not_public() {
             (page.state(), page.incidents.len()),
             (State::Operational, 0)
         );
-        let today = world.view().days(&world.spec.components[0]).pop().unwrap();
+        let today = world.today();
         assert_eq!(today.state(), State::Operational);
     }
 }
@@ -333,13 +358,9 @@ fn time_without_evidence_is_not_uptime() {
     assert_eq!(world.minutes(), (12, 0));
 
     let now = world.now;
-    world.log("a").handle_verdict(None, now);
+    world.shard.handle_evaluation(false, now);
     assert_eq!(world.wait(4).page().state(), State::NoData);
-    assert!(
-        world
-            .log("a")
-            .handle_verdict(Some((Up, START)), now + 4 * MINUTE)
-    );
+    assert!(world.shard.handle_evaluation(true, now + 4 * MINUTE));
     assert_eq!(world.wait(2).minutes(), (14, 0));
 
     // The agents fell silent two lifetimes of a vote ago.
@@ -427,7 +448,7 @@ fn late_successes_make_the_latest_outage_a_partial_one() {
         correction.evidence.explanations = vec!["reached_by:eu-a".to_owned()];
         world.log("a").handle_transition(&correction);
 
-        let today = world.view().days(&world.spec.components[0]).pop().unwrap();
+        let today = world.today();
         assert_eq!(
             [today.outage, today.partial_outage].map(|time| time.as_mins()),
             [2, 3]
@@ -513,7 +534,8 @@ fn a_harmful_path_is_public_and_missing_votes_are_no_data() {
         (Unknown, "2f", State::NoData, TTL),
     ] {
         let mut world = World::new();
-        let entry = world.set("a", verdict, detail).log("a").last().unwrap();
+        let timelines = world.set("a", verdict, detail).timelines();
+        let entry = timelines["a"].announcements(None).pop().unwrap();
         assert_eq!(entry.at - entry.from, taken_back, "{detail}");
         assert_eq!(world.wait(5).page().components[0].state, state, "{detail}");
     }
@@ -526,9 +548,9 @@ fn a_false_alarm_is_neither_downtime_nor_uptime_and_covers_only_its_own_failures
     let incident = world.engine.record(1).unwrap().render(|_| true);
     world.set("a", Outage, "").wait(3);
     let (uptime, downtime) = world.minutes();
-    world.log("a").false_alarms = failing_periods(&incident).into_values().collect();
+    world.annotations.false_alarms = failing_periods(&incident).into_values().collect();
     assert_eq!((downtime, world.minutes()), (8, (uptime, 3)));
-    let page = world.view().page("main", Some(&[]));
+    let page = world.view(|view| view.page("main", Some(&[])));
     assert_eq!(
         (page.incidents.len(), page.components[0].state),
         (1, State::Outage)
@@ -542,4 +564,35 @@ fn an_incident_lasts_as_long_as_in_alerts() {
         let shown = crate::wording::elapsed(time(900), end);
         assert_eq!(shown, model::internal::long_duration(seconds));
     }
+}
+
+#[test]
+fn a_recovery_during_maintenance_resolves_the_public_incident() {
+    let mut world = World::new();
+    world
+        .set("a", Outage, "")
+        .wait(2)
+        .set("a", Verdict::Maintenance, "")
+        .wait(2);
+    world.set("a", Verdict::Maintenance, "recovered").wait(30);
+    assert_eq!(world.feed(), ["Resolved: Outage affecting A"]);
+    let page = world.page();
+    assert_eq!(
+        (page.state(), page.incidents[0].resolved),
+        (State::Maintenance, Some(time(START + 14 * MINUTE)))
+    );
+}
+
+#[test]
+fn an_outage_that_overruns_its_maintenance_begins_at_the_end_of_it() {
+    let mut world = World::new();
+    let mut overrun = transition(
+        world.set("a", Verdict::Maintenance, "").wait(30).now,
+        Outage,
+        "",
+    );
+    overrun.since -= 25 * MINUTE;
+    world.log("a").handle_transition(&overrun);
+    assert_eq!(world.wait(40).minutes().1, 40);
+    assert_eq!(world.page().incidents[0].started, time(overrun.at));
 }

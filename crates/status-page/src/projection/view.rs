@@ -3,16 +3,26 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::Incident as Internal;
+use jiff::SignedDuration;
+use jiff::tz::TimeZone;
 use model::{Outcome, RegionState};
+use record::Timeline;
 use resource::{ComponentSpec, StatusPageSpec};
 use verdict::Ms;
 use verdict::internal::fails_noticed_check;
 
-use super::{DAY, Gaps, Log, Members, days, incidents, time};
-use crate::{Component, Day, Page, State, Text, slugs};
+use super::{DAY, Members, incidents, ms, state, time};
+use crate::{Component, Day, Incident, Page, State, Text, slugs};
 
-/// The logs by monitor name.
-pub type Logs = BTreeMap<String, Log>;
+/// A shorter interruption counts towards an incident's public duration.
+const MIN_UNOBSERVED: Ms = 300_000;
+
+/// The timelines by monitor name.
+pub type Timelines = BTreeMap<String, Timeline>;
+
+fn duration(ms: Ms) -> SignedDuration {
+    SignedDuration::from_millis(ms.cast_signed())
+}
 
 /// Everything from which a page follows at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -21,10 +31,8 @@ pub struct View<'a> {
     pub spec: &'a StatusPageSpec,
     /// The page's members, to which the spec has been applied.
     pub members: &'a Members,
-    /// The logs of at least these members.
-    pub logs: &'a Logs,
-    /// The coordinator's gaps.
-    pub gaps: &'a Gaps,
+    /// The timelines of these members.
+    pub timelines: &'a Timelines,
     /// The time.
     pub now: Ms,
 }
@@ -73,29 +81,62 @@ impl View<'_> {
     #[must_use]
     pub fn days(&self, component: &ComponentSpec) -> Vec<Day> {
         let members = self.members.of(&component.name);
-        let logs = members.filter_map(|(name, left_at)| Some((self.logs.get(name)?, left_at)));
-        let changes = days::changes(logs, self.gaps, self.now);
-        crate::days(&[&changes], time(self.now), usize::from(self.spec.days))
+        let members =
+            members.filter_map(|(name, left_at)| Some((self.timelines.get(name)?, left_at)));
+        let worst = Timeline::worst_of(members, self.now);
+
+        let days = (self.first_day() / DAY..=self.now / DAY).map(|number| {
+            let totals = worst.totals(&(number * DAY..(number + 1) * DAY));
+            Day {
+                date: TimeZone::UTC.to_datetime(time(number * DAY)).date(),
+                operational: duration(totals.up),
+                maintenance: duration(totals.maintenance),
+                degraded: duration(totals.degraded),
+                partial_outage: duration(totals.partial),
+                outage: duration(totals.down),
+                lost: duration(totals.lost),
+            }
+        });
+        days.collect()
+    }
+
+    /// Returns the unobserved time of each incident that has much of it, by its identifier.
+    #[must_use]
+    pub fn unobserved(&self, incidents: &[Incident]) -> BTreeMap<String, SignedDuration> {
+        let specs = &self.spec.components;
+        let ids = slugs(specs.iter().map(|component| &*component.name));
+        let found = incidents.iter().filter_map(|incident| {
+            let ms = |at: jiff::Timestamp| ms(at.into());
+            let period = ms(incident.started)..incident.resolved.map_or(self.now, ms);
+            let affected = specs
+                .iter()
+                .zip(&ids)
+                .filter(|(_, id)| incident.components.contains(id));
+            let monitors = affected.flat_map(|(component, _)| self.members.of(&component.name));
+            let timelines = monitors.filter_map(|(name, _)| self.timelines.get(name));
+            let missing = timelines
+                .map(|timeline| timeline.interrupted(&period))
+                .max()?;
+            (missing >= MIN_UNOBSERVED).then(|| (incident.id.clone(), duration(missing)))
+        });
+        found.collect()
     }
 
     /// Returns the measured state of a monitor.
     #[must_use]
     pub fn state(&self, monitor: &str) -> State {
-        let is_current = |log: &&Log| log.stale_since.is_none();
-        let log = self.logs.get(monitor).filter(is_current);
-        let last = log.and_then(Log::last);
-        let last = last.filter(|_| self.gaps.open(self.now).is_none());
-        last.map_or(State::NoData, |entry| super::log::state(entry.service))
+        let timeline = self.timelines.get(monitor);
+        timeline.map_or(State::NoData, |timeline| state(timeline.present()))
     }
 
     fn component(&self, spec: &ComponentSpec, id: &str) -> Component {
         let monitors = || spec.monitors.iter().map(|monitor| monitor.as_str());
-        let changes = monitors().filter_map(|monitor| self.logs.get(monitor)?.last());
+        let changes = monitors().filter_map(|monitor| self.timelines.get(monitor)?.changed_at());
         Component {
             id: id.to_owned(),
             name: Text::new(&spec.name),
             state: State::worst(monitors().map(|monitor| self.state(monitor))),
-            since: changes.map(|entry| time(entry.at)).max(),
+            since: changes.map(time).max(),
             regions: Vec::new(),
             days: Vec::new(),
         }

@@ -3,9 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::State::{Degraded, NoData, Operational, Outage, PartialOutage};
-use crate::{
-    Change, Component, Incident, Maintenance, Page, Region, State, Text, Update, UpdateKind,
-};
+use crate::{Component, Day, Incident, Maintenance, Page, Region, State, Text, Update, UpdateKind};
 
 const DAY: i64 = 1440;
 
@@ -14,16 +12,35 @@ fn ago(minutes: i64) -> Timestamp {
     "2026-03-17T14:05:00Z".parse::<Timestamp>().unwrap() - SignedDuration::from_mins(minutes)
 }
 
+/// Returns the last 90 days of a component that has existed for `age` minutes.
+fn days(age: i64, events: &[(i64, i64, State)]) -> Vec<Day> {
+    let since_midnight = 14 * 60 + 5;
+    let days = (0..90).rev().map(|days_ago| {
+        let midnight = since_midnight + days_ago * DAY;
+        let overlap = |start: i64, duration: i64| {
+            let minutes = start.min(midnight) - (start - duration).max(midnight - DAY).max(0);
+            SignedDuration::from_mins(minutes.max(0))
+        };
+        let time_in = |is_wanted: &dyn Fn(State) -> bool| -> SignedDuration {
+            let own = events.iter().filter(|(.., state)| is_wanted(*state));
+            own.map(|(start, duration, _)| overlap(*start, *duration))
+                .sum()
+        };
+        Day {
+            date: ago(midnight).to_zoned(jiff::tz::TimeZone::UTC).date(),
+            operational: overlap(age, age) - time_in(&|state| state != Operational),
+            maintenance: time_in(&|state| state == State::Maintenance),
+            degraded: time_in(&|state| state == Degraded),
+            partial_outage: time_in(&|state| state == PartialOutage),
+            outage: time_in(&|state| state == Outage),
+            lost: SignedDuration::ZERO,
+        }
+    });
+    days.collect()
+}
+
 /// `events` holds the start in minutes ago, the duration in minutes and the state.
 fn component(name: &str, age: i64, events: &[(i64, i64, State)]) -> Component {
-    let change = |minutes, state| Change {
-        at: ago(minutes),
-        state,
-    };
-    let mut changes = vec![change(age, Operational)];
-    for &(start, duration, state) in events {
-        changes.extend([change(start, state), change(start - duration, Operational)]);
-    }
     let region = |name| Region {
         name: Text::new(name),
         state: Operational,
@@ -32,11 +49,13 @@ fn component(name: &str, age: i64, events: &[(i64, i64, State)]) -> Component {
         id: crate::slugs([name]).remove(0),
         name: Text::new(name),
         state: Operational,
-        since: changes.last().map(|change| change.at),
+        since: Some(ago(events
+            .last()
+            .map_or(age, |(start, duration, _)| start - duration))),
         regions: ["Asia Pacific", "Europe", "North America"]
             .map(region)
             .into(),
-        days: crate::days(&[&changes], ago(0), 90),
+        days: days(age, events),
     }
 }
 
@@ -153,7 +172,7 @@ pub(super) fn empty() -> Page {
     page.components.truncate(1);
     let only = &mut page.components[0];
     (only.state, only.since, only.regions) = (NoData, None, Vec::new());
-    only.days = crate::days(&[], ago(0), 90);
+    only.days = days(0, &[]);
     page
 }
 

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use api_types::incidents::Incident;
 use api_types::internal::{Availability, Outage};
+use model::verdict::Verdict;
+use record::{Annotations, Context, Gaps, Log, Timeline};
 use resource::{ComponentSpec, StatusPageSpec};
 use status_page::Page;
-use status_page::internal::{Gaps, Logs, Members, Timeline, View};
+use status_page::internal::{Members, Timelines, View};
 use verdict::Transition;
 use verdict::internal::AccessHistory;
 
@@ -25,7 +27,9 @@ const SETTLE_TIME: Ms = 70 * SECOND;
 pub(super) struct StatusPage {
     spec: StatusPageSpec,
     members: Members,
-    logs: Logs,
+    logs: BTreeMap<String, Log>,
+    /// The present verdict of each monitor, and its start.
+    verdicts: BTreeMap<String, (Verdict, Ms)>,
     gaps: Gaps,
     incidents: BTreeMap<u64, Incident>,
     last_result: Option<Ms>,
@@ -48,7 +52,8 @@ impl StatusPage {
         let mut gaps = Gaps::default();
         gaps.handle_tick(None, now);
         Self {
-            logs: Logs::from_iter(members.monitors().map(|it| (it.to_owned(), <_>::default()))),
+            verdicts: BTreeMap::new(),
+            logs: BTreeMap::from_iter(members.monitors().map(|it| (it.to_owned(), <_>::default()))),
             spec,
             members,
             gaps,
@@ -93,6 +98,7 @@ impl StatusPage {
     pub(super) fn handle_deletion(&mut self, monitor: &str, now: Ms) {
         if let Some(log) = self.logs.get_mut(monitor) {
             log.handle_deletion(now);
+            self.verdicts.remove(monitor);
             self.changed_at = now;
         }
     }
@@ -104,14 +110,28 @@ impl StatusPage {
         }
     }
 
-    const fn view(&self, now: Ms) -> View<'_> {
-        View {
+    fn timeline(&self, monitor: &str, now: Ms) -> Timeline {
+        let context = Context {
+            gaps: &[&self.gaps],
+            annotations: &Annotations::default(),
+            verdict: self.verdicts.get(monitor).copied(),
+            access: None,
+            now,
+        };
+        Timeline::new(&self.logs[monitor], context)
+    }
+
+    fn view<T>(&self, now: Ms, read: impl FnOnce(View<'_>) -> T) -> T {
+        let timelines = self
+            .logs
+            .keys()
+            .map(|name| (name.clone(), self.timeline(name, now)));
+        read(View {
             spec: &self.spec,
             members: &self.members,
-            logs: &self.logs,
-            gaps: &self.gaps,
+            timelines: &Timelines::from_iter(timelines),
             now,
-        }
+        })
     }
 
     pub(super) fn track_gaps(&mut self, now: Ms) {
@@ -125,13 +145,13 @@ impl StatusPage {
         if age > 5 * SECOND && !(SETTLE_TIME - 5 * SECOND..SETTLE_TIME).contains(&age) {
             return None;
         }
-        for (index, log) in self.logs.values_mut().enumerate() {
+        for (index, name) in self.logs.keys().enumerate() {
             if let Some(standing) = verdicts.standing(index) {
-                log.handle_verdict(Some(standing), now);
+                self.verdicts.insert(name.clone(), standing);
             }
         }
         let incidents = Vec::from_iter(self.incidents.values().cloned());
-        let mut page = self.view(now).page("status", Some(&incidents));
+        let mut page = self.view(now, |view| view.page("status", Some(&incidents)));
         let updated = page.updated;
         page.updated = api_types::Time::from_unix_ms(START).0;
         if self.rendered.as_ref() == Some(&page) {
@@ -145,15 +165,16 @@ impl StatusPage {
 
     /// Returns the full and partial outages that a monitor's report lists, and its figures.
     pub(super) fn report(&self, monitor: &str, now: Ms) -> (Vec<Outage>, Availability) {
-        let timeline = Timeline::new(&self.logs[monitor], &self.gaps, now);
+        let timeline = self.timeline(monitor, now);
         let period = START..now;
-        (timeline.outages(&period), timeline.availability(&period))
+        let outages = timeline.outages(&period).into_iter().map(Outage::from);
+        (outages.collect(), timeline.availability(&period))
     }
 
     /// Returns the seconds that each ended public incident has lasted.
     pub(super) fn incident_durations(&self, now: Ms) -> Vec<u64> {
         let incidents = Vec::from_iter(self.incidents.values().cloned());
-        let page = self.view(now).page("status", Some(&incidents));
+        let page = self.view(now, |view| view.page("status", Some(&incidents)));
         let duration = |incident: &status_page::Incident| {
             Some(
                 incident
@@ -169,7 +190,7 @@ impl StatusPage {
     /// Returns the durations from which the page calculates each component's uptime.
     pub(super) fn uptimes(&self, now: Ms) -> Vec<Uptime> {
         let uptime = |component| {
-            let day = self.view(now).days(component)[0];
+            let day = self.view(now, |view| view.days(component)[0]);
             Uptime {
                 up: (day.operational + day.degraded).as_millis() as Ms,
                 partial: day.partial_outage.as_millis() as Ms,

@@ -11,11 +11,13 @@ use crate::control::feed::FeedConsumers;
 use crate::deploys::Deploys;
 use crate::incidents::{Consumer, DamagedLogs, Incidents, Sources};
 use crate::notifications::Notifier;
+use crate::record::Record;
 use crate::slos::Slos;
 use crate::state::AppState;
 
 pub(super) async fn build(
     parts: &Parts<'_>,
+    record: &Arc<Record>,
     notifier: &Arc<Notifier>,
     deploys: &Arc<Deploys>,
     slos: &Arc<Slos>,
@@ -31,6 +33,7 @@ pub(super) async fn build(
         audit: parts.clients.audit.clone(),
         file_edits: parts.monitors.registry.file_edits.clone(),
         access: parts.access.clone(),
+        record: Arc::clone(record),
         status: parts.monitors.status.clone(),
         assignments: parts.scheduling.assignments.clone(),
         placement: parts.scheduling.assigner.placement.clone(),

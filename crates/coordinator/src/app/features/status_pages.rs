@@ -8,17 +8,19 @@ use super::Parts;
 use crate::app::shared_port::private_names;
 use crate::base::tasks::TaskGroup;
 use crate::incidents::Incidents;
+use crate::record::Record;
 use crate::state::AppState;
 use crate::status_pages::{Addresses, Sources, StatusPages};
 
 pub(super) async fn build(
     parts: &Parts<'_>,
+    record: &Arc<Record>,
     incidents: &Arc<Incidents>,
 ) -> anyhow::Result<Arc<StatusPages>> {
     let sources = Sources {
         store: parts.store.clone(),
         resources: Arc::clone(parts.resources),
-        access: parts.access.clone(),
+        record: Arc::clone(record),
         status: parts.monitors.status.clone(),
         maintenance: Arc::clone(&parts.monitors.maintenance.schedule),
         assignments: Arc::clone(&parts.scheduling.assignments),

@@ -70,10 +70,21 @@ impl<'a> TimestampResolver<'a> {
         match by_age(from, boot, outcome.started_at_us) {
             Some(at) => Ok(at),
             None => {
-                self.by_slot(from, monitor, outcome.slot, MAX_AGE_EARLIER_RUN_MS)
-                    .await
+                let at = self.of_earlier_run(from, monitor, outcome.slot).await?;
+                Ok(at.unwrap_or(from.received_at_ms))
             }
         }
+    }
+
+    /// Returns when a slot of an earlier run of the agent started, or `None` if it cannot be dated.
+    pub(crate) async fn of_earlier_run(
+        &mut self,
+        from: &Provenance,
+        monitor: &Monitor,
+        slot: u64,
+    ) -> Result<Option<u64>, StoreError> {
+        self.by_slot(from, monitor, slot, MAX_AGE_EARLIER_RUN_MS)
+            .await
     }
 
     /// Returns the time of a missed slot. Uses the slot number, because the agent may have noticed
@@ -90,18 +101,19 @@ impl<'a> TimestampResolver<'a> {
         } else {
             MAX_AGE_EARLIER_RUN_MS
         };
-        self.by_slot(from, monitor, missed.slot, max_age_ms).await
+        let at = self.by_slot(from, monitor, missed.slot, max_age_ms).await?;
+        Ok(at.unwrap_or(from.received_at_ms))
     }
 
-    /// Returns when a slot started. Falls back to the record's arrival time if the slot number does
-    /// not fit the monitor's current schedule.
+    /// Returns when a slot started. Returns `None` if the slot number does not fit the monitor's
+    /// current schedule.
     async fn by_slot(
         &mut self,
         from: &Provenance,
         monitor: &Monitor,
         slot: u64,
         max_age_ms: u64,
-    ) -> Result<u64, StoreError> {
+    ) -> Result<Option<u64>, StoreError> {
         let at = (monitor.id.clone(), from.agent.clone());
         if !self.schedules.contains_key(&at) {
             let ordinal = self.store.ordinal(&monitor.id, &from.agent).await?;
@@ -121,7 +133,7 @@ impl<'a> TimestampResolver<'a> {
         let received = from.received_at_ms;
         let oldest = received.saturating_sub(max_age_ms);
         let mut begins = begins.filter(|begin| (oldest..=received).contains(begin));
-        Ok(begins.next().unwrap_or(received))
+        Ok(begins.next())
     }
 }
 

@@ -7,8 +7,10 @@ use rpc::internal::{convert, v1, without_response};
 use store::Kept;
 
 use super::Delivery;
+use crate::base::clock::unix_ms;
 use crate::fleet::connections::Identity;
 use crate::ingest::admission::Admission;
+use crate::status::backlogs::is_late;
 use crate::status::monitor_states::{MonitorStates, RecordContext};
 use crate::status::quotes;
 
@@ -28,6 +30,11 @@ pub(super) fn dispatch_record(
                 states.operations.count_outcome(delivery.identity, &outcome);
             }
             let context = context(outcome.started_at_us);
+            if !context.is_live || is_late(&outcome, delivery.sent_at_us) {
+                states
+                    .late_results
+                    .note(&outcome.monitor_id, unix_ms(delivery.wall));
+            }
             states.operations.record_trace(&context, &outcome);
             states.apply_outcome(&context, &outcome)
         }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use record::Service;
 use verdict::Ms;
 
 use super::episode::Episode;
 use super::{Published, closed};
-use crate::projection::log::{self, Service};
-use crate::projection::{MINUTE, time};
+use crate::projection::{MINUTE, state, time};
 use crate::{Incident, State, Text, Update, UpdateKind, wording};
 
 /// A failure that follows a recovery within this time continues the same public incident.
@@ -54,8 +54,8 @@ impl<'a> Disruption<'a> {
         for (at, index, service) in changes {
             if service.is_failing() {
                 unrecovered.remove(self.0[index].monitor);
-                open.insert(index, (log::state(service), true));
-                worst = worst.max(log::state(service));
+                open.insert(index, (state(service), true));
+                worst = worst.max(state(service));
             } else if service.is_serving() || service == Service::Unmonitored {
                 unrecovered.extend((!service.is_serving()).then_some(self.0[index].monitor));
                 open.remove(&index);

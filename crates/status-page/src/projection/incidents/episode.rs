@@ -2,10 +2,10 @@
 
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, IncidentSeverity, MemberState};
 use model::verdict::Verdict;
+use record::{Entry, Service, Timeline};
 use verdict::Ms;
 
-use crate::projection::log::{Entry, Service};
-use crate::projection::{Log, ms};
+use crate::projection::ms;
 
 /// The time from a monitor's failure until it recovers or is no longer monitored.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ impl<'a> Episode<'a> {
     pub(super) fn all(
         monitor: &'a str,
         component: usize,
-        log: &Log,
+        timeline: &Timeline,
         left_at: Option<Ms>,
         incidents: &[(&Incident, &IncidentMember)],
     ) -> Vec<Self> {
@@ -37,7 +37,9 @@ impl<'a> Episode<'a> {
         };
         let mut episodes = Vec::<Self>::new();
         let mut served_at = 0;
-        for mut entry in log.entries(left_at) {
+        let entries = timeline.announcements(left_at);
+        let began = entries.first().map_or(Ms::MAX, |first| first.at);
+        for mut entry in entries {
             if entry.service.is_serving() || entry.service == Service::Unmonitored {
                 served_at = entry.at;
             }
@@ -51,17 +53,6 @@ impl<'a> Episode<'a> {
             }
         }
         let entry = |at, service| Entry::new(at, at, service);
-        let declared = episodes.len();
-        for &(at, ref late) in log.late() {
-            let overlaps = |it: &Self| it.first.from <= late.end && late.start <= it.until();
-            let is_member = left_at.is_none_or(|end| late.end < end);
-            if is_member && !episodes[..declared].iter().any(overlaps) {
-                let entry = |from, service| Entry::new(at, from, service);
-                let recovery = entry(late.end, Service::Up);
-                episodes.push(new(entry(late.start, Service::Down), vec![recovery]));
-            }
-        }
-        let began = log.entries(left_at).next().map_or(Ms::MAX, |it| it.at);
         for (incident, member) in incidents {
             let until = member.until.map(ms).filter(|until| *until < began);
             if let Some((until, service)) = until.zip(failure(incident, member)) {
@@ -92,9 +83,14 @@ impl<'a> Episode<'a> {
     pub(super) fn is_in(&self, incident: &Incident, member: &IncidentMember) -> bool {
         let (from, until) = (self.first.at, self.until());
         let left_at = member.until.or(incident.resolved_at).map_or(Ms::MAX, ms);
+        let (failed_at, opened_at) = (ms(member.since), ms(incident.opened_at));
         // The incident of a late outage opens after its end.
-        let overlaps = ms(member.since).max(ms(incident.opened_at)) <= until && from < left_at
-            || self.end().is_some_and(|end| end.from == left_at);
+        let is_late = |end: Entry| {
+            end.from == left_at
+                || left_at <= opened_at && failed_at < end.from && self.first.from < left_at
+        };
+        let overlaps =
+            failed_at.max(opened_at) <= until && from < left_at || self.end().is_some_and(is_late);
         // A lockout has no verdict of its own.
         let has_paged = is_measured(incident) && incident.severity == IncidentSeverity::Critical;
         // A member's row describes only its latest failure.

@@ -3,11 +3,12 @@
 use verdict::Ms;
 use verdict::internal::AccessHistory;
 
-use super::log::{Entry, Service};
+use crate::Service;
+use crate::log::Entry;
 
 /// Returns `entries` with each lockout as an outage, and the usual challenge as a success. The return of
 /// another usual refusal ends an outage, without claiming that the service works.
-pub(super) fn overlay(entries: Vec<Entry>, access: &AccessHistory) -> Vec<Entry> {
+pub(crate) fn overlay(entries: Vec<Entry>, access: &AccessHistory) -> Vec<Entry> {
     let edges = access
         .lockouts
         .iter()

@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
-use super::clock_steps::{ClockSteps, Step};
+use crate::clock_steps::{ClockSteps, Step};
 
 /// A shorter interruption is no gap, because the probes before it are still recent.
 const MIN_GAP: Ms = 15_000;
@@ -129,15 +129,18 @@ impl Gaps {
         without(period, &self.ahead)
     }
 
-    /// Returns how much of a period lies in the gaps that began during it.
-    #[must_use]
-    pub fn interrupted(&self, period: &Range<Ms>, now: Ms) -> Ms {
-        let begun = self.all(now).filter(|gap| period.contains(&gap.start));
-        begun.map(|gap| gap.end.min(period.end) - gap.start).sum()
+    /// Records whether a shard is evaluated now. Returns `true` if that ends a gap.
+    pub fn handle_evaluation(&mut self, is_evaluated: bool, now: Ms) -> bool {
+        if !is_evaluated {
+            self.observed_until.get_or_insert(now);
+            return false;
+        }
+        let since = self.observed_until.take();
+        since.is_some_and(|since| self.add(since..now))
     }
 
     /// Adds a gap that has ended. Returns `false` if it is too short to count.
-    pub(super) fn add(&mut self, gap: Range<Ms>) -> bool {
+    fn add(&mut self, gap: Range<Ms>) -> bool {
         if gap.end <= gap.start + MIN_GAP {
             return false;
         }
@@ -151,7 +154,7 @@ impl Gaps {
     }
 
     /// Returns the gap that continues at `now`.
-    pub(super) fn open(&self, now: Ms) -> Option<Range<Ms>> {
+    pub(crate) fn open(&self, now: Ms) -> Option<Range<Ms>> {
         let from = self.observed_until.filter(|from| from + MIN_GAP < now)?;
         Some(from..now)
     }

@@ -13,11 +13,11 @@ const TOLERANCE: Ms = 60_000;
 const MAX_STEPS: usize = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Step {
-    pub(super) from: Ms,
-    pub(super) to: Ms,
+pub(crate) struct Step {
+    pub(crate) from: Ms,
+    pub(crate) to: Ms,
     /// For a step forward, where the history begins that it restores.
-    pub(super) restored_from: Option<Ms>,
+    pub(crate) restored_from: Option<Ms>,
 }
 
 /// The steps in the order in which they happened. This is a stored format.
@@ -34,7 +34,7 @@ impl ClockSteps {
         self.steps.is_empty()
     }
 
-    pub(super) fn push(&mut self, step: Step) {
+    pub(crate) fn push(&mut self, step: Step) {
         self.steps.push(step);
         if self.steps.len() > MAX_STEPS {
             self.steps.remove(0);
@@ -43,12 +43,12 @@ impl ClockSteps {
     }
 
     /// Returns the number of the present run.
-    pub(super) const fn present(&self) -> usize {
+    pub(crate) const fn present(&self) -> usize {
         self.dropped + self.steps.len()
     }
 
     /// Returns the step that ended a run.
-    pub(super) fn after(&self, run: usize) -> Option<Step> {
+    pub(crate) fn after(&self, run: usize) -> Option<Step> {
         self.steps.get(run.checked_sub(self.dropped)?).copied()
     }
 
@@ -70,7 +70,7 @@ impl ClockSteps {
     }
 
     /// Returns the run of each transition. They are in their stored order, and end with the latest.
-    pub(super) fn runs(&self, transitions: &[Transition], now: Ms) -> Vec<usize> {
+    pub(crate) fn runs(&self, transitions: &[Transition], now: Ms) -> Vec<usize> {
         let newest_first =
             transitions
                 .iter()

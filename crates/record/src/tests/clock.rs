@@ -1,7 +1,18 @@
 //! The history while the wall clock is wrong.
 
 use super::*;
-use crate::projection::{DAY, Timeline};
+
+fn availability(log: &Log, gaps: &Gaps, now: Ms) -> api_types::internal::Availability {
+    let annotations = &Annotations::default();
+    let context = Context {
+        gaps: &[gaps],
+        annotations,
+        verdict: None,
+        access: None,
+        now,
+    };
+    Timeline::new(log, context).availability(&(START..now))
+}
 
 #[derive(Default)]
 struct History {
@@ -20,7 +31,6 @@ impl History {
         self.now = at;
         for verdict in verdicts {
             let mut new = vec![transition(self.now, *verdict, "")];
-            new[0].evidence.ttl_ms = 0;
             for now in (self.now..=self.now + 10 * MINUTE).step_by(5000) {
                 self.gaps.handle_tick(has_results.then_some(now), now);
                 self.log.handle_transitions(&new, &self.gaps.steps, now);
@@ -37,7 +47,7 @@ impl History {
         replayed.handle_transitions(&self.transitions, &self.gaps.steps, self.now);
 
         for log in [&self.log, &replayed] {
-            let total = Timeline::new(log, &self.gaps, self.now).availability(&(START..self.now));
+            let total = availability(log, &self.gaps, self.now);
             let observed = (self.now - START) / 1000 - total.unobserved_seconds;
             assert_eq!(
                 (observed / 60, total.outage_seconds / 60),
@@ -119,6 +129,6 @@ fn a_deleted_monitor_keeps_its_history() {
         log.handle_transitions(&[], &gaps.steps, now);
     }
 
-    let total = Timeline::new(&log, &gaps, START + DAY).availability(&(START..START + DAY));
+    let total = availability(&log, &gaps, START + DAY);
     assert_eq!(total.outage_seconds, 600);
 }

@@ -3,21 +3,22 @@
 use verdict::Ms;
 use verdict::internal::Recovery;
 
-use super::{Entry, Log, Service};
+use super::{Entry, Log};
+use crate::Service;
 
 impl Log {
     /// Applies a recovery that a transition to `service` has reported at `at`.
     pub(super) fn end_failure(&mut self, at: Ms, recovery: Recovery, service: Service) {
-        let end = recovery.at.max(self.run_start);
-        if let [.., failure, unseen] = self.entries[..]
+        let end = recovery.at.max(self.head.run_start);
+        if let [.., failure, unseen] = self.body.entries[..]
             && failure.service.is_failing()
             && unseen.service == Service::Unseen
             && end <= unseen.from
         {
-            self.entries.pop();
+            self.body.entries.pop();
         }
 
-        let Some(last) = self.entries.last().copied() else {
+        let Some(last) = self.body.entries.last().copied() else {
             return;
         };
         let end = end.max(last.from);
@@ -28,7 +29,7 @@ impl Log {
             .map(|(declared, proven)| declared.max(proven))
             && start < end
         {
-            self.prove_outage(at, start..end);
+            self.body.late.push(start..end);
         }
 
         let is_better = match last.service {
@@ -39,17 +40,32 @@ impl Log {
         if !is_better || service == last.service {
             return;
         }
-        self.entries.push(Entry::new(at, end, service));
+        self.body.entries.push(Entry::new(at, end, service));
         if recovery.served_since > end && service != Service::Unseen {
-            self.entries.push(Entry::new(at, end, Service::Unseen));
-            self.entries
+            self.body.entries.push(Entry::new(at, end, Service::Unseen));
+            self.body
+                .entries
                 .push(Entry::new(at, recovery.served_since, service));
+        }
+    }
+
+    /// Ends the fault from before a maintenance, which continues. The entry of the recovery has no length.
+    pub(super) fn end_failure_in_maintenance(&mut self, at: Ms, recovered_at: Ms, end: Service) {
+        if let [.., before, last] = self.body.entries[..]
+            && last.service == Service::Maintenance
+            && !before.service.is_serving()
+        {
+            let from = recovered_at.clamp(last.from, at.max(last.from));
+            let entry = |service| Entry::new(at.max(last.at), from, service);
+            self.body
+                .entries
+                .extend([entry(end), entry(Service::Maintenance)]);
         }
     }
 
     /// Returns the start of the outage that no other state has ended. Missing data does not end it.
     fn outage_start(&self) -> Option<Ms> {
-        let entries = self.entries.iter().rev();
+        let entries = self.body.entries.iter().rev();
         let open =
             entries.take_while(|entry| matches!(entry.service, Service::Down | Service::Unseen));
         let outages = open.filter(|entry| entry.service == Service::Down);

@@ -1,0 +1,192 @@
+//! What lies over the verdicts, in the order in which it is applied.
+
+use std::ops::Range;
+
+use verdict::Ms;
+
+use super::{Span, Timeline};
+use crate::log::{Entry, Measurement};
+use crate::{Annotations, Correction, MINUTE, Service, Share};
+
+/// Returns the same time as disjoint periods, oldest first.
+fn united(periods: impl IntoIterator<Item = Range<Ms>>) -> Vec<Range<Ms>> {
+    let mut periods = Vec::from_iter(periods.into_iter().filter(|period| !period.is_empty()));
+    periods.sort_by_key(|period| period.start);
+    periods.dedup_by(|next, previous| {
+        let is_joined = next.start <= previous.end;
+        if is_joined {
+            previous.end = previous.end.max(next.end);
+        }
+        is_joined
+    });
+    periods
+}
+
+impl Span {
+    fn set_maintenance(&mut self) {
+        if !self.announced().is_some_and(Service::is_serving) {
+            self.declared = Service::Maintenance;
+        }
+        self.service = Service::Maintenance;
+        self.loss = Share::NONE;
+    }
+}
+
+impl Timeline {
+    /// Calls `change` for the time of each period, with the period's index. They must be in order.
+    fn apply<'a>(
+        &mut self,
+        periods: impl Iterator<Item = &'a Range<Ms>> + Clone,
+        mut change: impl FnMut(usize, &mut Span),
+    ) {
+        let edges = periods
+            .clone()
+            .flat_map(|period| [period.start, period.end]);
+        self.split(edges);
+        for (index, period) in periods.enumerate() {
+            let first = self.spans.partition_point(|span| span.from < period.start);
+            for span in self.spans[first..]
+                .iter_mut()
+                .take_while(|span| span.from < period.end)
+            {
+                change(index, span);
+            }
+        }
+    }
+
+    /// Makes a span begin at each of the past `edges`, which must be in order.
+    fn split(&mut self, edges: impl Iterator<Item = Ms>) {
+        let mut remaining = std::mem::take(&mut self.spans).into_iter().peekable();
+        for edge in edges.take_while(|edge| *edge < self.now) {
+            self.spans.extend(std::iter::from_fn(|| {
+                remaining.next_if(|span| span.from <= edge)
+            }));
+            let next = match self.spans.last() {
+                Some(last) if last.from >= edge => continue,
+                Some(last) => Span {
+                    from: edge,
+                    at: last.at.max(edge),
+                    began: None,
+                    is_resumed: true,
+                    ..last.clone()
+                },
+                None => Span::new(Entry::new(edge, edge, Service::Unmonitored)),
+            };
+            self.spans.push(next);
+        }
+        self.spans.extend(remaining);
+    }
+
+    pub(super) fn add_gaps(&mut self, gaps: impl Iterator<Item = Range<Ms>>) {
+        self.apply(united(gaps).iter(), |_, span| {
+            if span.service != Service::Unmonitored {
+                span.service = Service::Unseen;
+                span.is_in_gap = true;
+            }
+        });
+    }
+
+    /// Adds the outages that transitions have proven afterwards. A successful probe has ended each.
+    pub(super) fn add_late_outages(&mut self, periods: &[Range<Ms>]) {
+        let periods = united(periods.iter().cloned());
+        self.apply(periods.iter(), |_, span| {
+            if !matches!(span.service, Service::Unmonitored | Service::Maintenance) {
+                span.set(Service::Down);
+            }
+        });
+        for period in periods {
+            let position = self.spans.partition_point(|span| span.from < period.end);
+            if let Some(next) = self.spans.get_mut(position)
+                && next.is_resumed
+                && next.service == Service::Unseen
+            {
+                next.declared = Service::Up;
+                next.is_resumed = false;
+            }
+        }
+    }
+
+    pub(super) fn add_measurements(&mut self, measurements: &[Measurement]) {
+        let periods = measurements.iter().map(|measurement| &measurement.period);
+        self.apply(periods, |index, span| {
+            if matches!(span.service, Service::Unmonitored | Service::Maintenance) {
+                return;
+            }
+            let measurement = &measurements[index];
+            if let Some(service) = measurement.fill {
+                span.set(service);
+                span.at = span.from;
+                span.began = None;
+            }
+            if span.service.is_serving() || span.service == Service::Partial {
+                span.loss = measurement.loss;
+                span.regions = Some(measurement.regions.clone());
+            }
+        });
+    }
+
+    /// Adds the maintenance that took place during gaps. At other times, it is the verdict.
+    pub(super) fn add_planned_maintenance(&mut self, periods: &[Range<Ms>]) {
+        self.apply(united(periods.iter().cloned()).iter(), |_, span| {
+            if span.is_in_gap {
+                span.set_maintenance();
+            }
+        });
+    }
+
+    pub(super) fn add_annotations(&mut self, annotations: &Annotations) {
+        for period in &annotations.false_alarms {
+            self.retract(period);
+        }
+        for (correction, period) in &annotations.corrections {
+            self.apply(std::iter::once(period), |_, span| match correction {
+                Correction::Maintenance if span.service == Service::Unmonitored => {}
+                Correction::Maintenance => span.set_maintenance(),
+                Correction::Outage => {
+                    span.set(Service::Down);
+                    span.loss = Share::NONE;
+                    span.is_false_alarm = false;
+                }
+            });
+        }
+    }
+
+    /// Replaces the faults that began and ended within a false alarm. That time has no data, and is not
+    /// uptime. The present state always stays.
+    fn retract(&mut self, period: &Range<Ms>) {
+        let is_fault =
+            |span: &Span| span.declared.is_failing() || span.declared == Service::Degraded;
+        let mut first = 0;
+        while let Some(start) = self.spans.get(first) {
+            let same = self.spans[first..].iter();
+            let after = first
+                + same
+                    .take_while(|span| span.declared == start.declared)
+                    .count();
+            let Some(next) = self.spans.get(after) else {
+                return;
+            };
+            let end = if next.declared.is_serving() {
+                next.from
+            } else {
+                next.at
+            };
+            // A fault reaches incidents and logs at slightly different times.
+            let is_covered = (period.start..=period.end + MINUTE)
+                .contains(&(end.saturating_sub(1)))
+                && (period.start.saturating_sub(MINUTE)..period.end)
+                    .contains(&start.at.min(end.saturating_sub(1)));
+            if is_fault(start) && is_covered {
+                for span in &mut self.spans[first..after] {
+                    span.declared = Service::Unseen;
+                    if span.service != Service::Maintenance {
+                        span.service = Service::Unseen;
+                    }
+                    span.loss = Share::NONE;
+                    span.is_false_alarm = true;
+                }
+            }
+            first = after;
+        }
+    }
+}
