@@ -94,13 +94,11 @@ fn undisturbed_histories_are_recorded_correctly() {
 }
 
 #[test]
-#[ignore = "stops and edits still change the record"]
 fn histories_are_recorded_correctly() {
     run(Mode::Everything, 0..3);
 }
 
 #[test]
-#[ignore = "stops and edits still change the record"]
 fn histories_are_recorded_correctly_at_full_size() {
     run(Mode::Everything, 0..1000);
 }

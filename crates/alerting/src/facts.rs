@@ -54,6 +54,11 @@ pub struct Diagnosis {
 pub trait Facts<E> {
     /// Returns the time on the clock of transitions.
     fn now(&self) -> Ms;
+
+    /// Returns whether a past period began and ended within a monitor's planned maintenance.
+    fn is_in_maintenance(&self, _name: &str, _period: &Range<Ms>) -> bool {
+        false
+    }
     /// Returns a monitor's present state.
     fn state(&self, name: &str) -> Option<MonitorState>;
     /// Returns whether any SLO selects a monitor.

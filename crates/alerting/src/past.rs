@@ -43,6 +43,10 @@ pub struct PastFacts {
     pub transitions: Vec<Transition>,
     /// Whether earlier transitions have been evicted.
     pub transitions_evicted: bool,
+    /// The state at `at`, if the record has another source for it than the transitions.
+    pub recorded: Option<PastVerdict>,
+    /// Whether the failure at `at` is marked as a false alarm.
+    pub is_false_alarm: bool,
     /// The times in which the coordinator evaluated nothing.
     pub gaps: Vec<Range<Ms>>,
     /// The monitor's incidents that overlap the window.
@@ -87,19 +91,22 @@ impl PastFacts {
                 duration(focus.at.abs_diff(self.at))
             );
         }
+        if self.is_false_alarm {
+            why += " The incident was later marked as a false alarm.";
+        }
 
         PastStatus {
             at: Time::from_unix_ms(self.at),
             reason: reason.into(),
             why,
-            verdict: self
-                .transition_at(self.at)
-                .filter(|_| !self.is_in_gap(self.at))
-                .map(|transition| PastVerdict {
+            verdict: self.recorded.clone().or_else(|| {
+                self.transition_at(self.at).map(|transition| PastVerdict {
                     verdict: transition.verdict.into(),
                     since: Time::from_unix_ms(transition.since),
                     why: transition.why.clone(),
-                }),
+                })
+            }),
+            is_false_alarm: self.is_false_alarm,
             failure: episode.as_ref().map(Episode::summary),
             from: Time::from_unix_ms(self.window.start),
             to: Time::from_unix_ms(self.window.end),
@@ -113,7 +120,11 @@ impl PastFacts {
         }
     }
 
+    /// Returns the transition whose verdict held at a time. None does during a gap.
     fn transition_at(&self, at: Ms) -> Option<&Transition> {
+        if self.is_in_gap(at) {
+            return None;
+        }
         self.transitions
             .iter()
             .rfind(|transition| transition.at <= at)
@@ -174,7 +185,12 @@ impl PastFacts {
 
     fn answer(&self, focus: &Focus, episode: Option<&Episode<'_>>) -> Answer {
         let standing = self.transition_at(*focus.period.start());
-        match standing.map(alert) {
+        let is_planned = self.is_in_gap(focus.at)
+            && self
+                .recorded
+                .as_ref()
+                .is_some_and(|it| it.verdict == Verdict::Maintenance);
+        match standing.map(alert).or(is_planned.then_some(Alert::Muted)) {
             Some(Alert::Muted) => {
                 return (
                     AlertReason::Maintenance,

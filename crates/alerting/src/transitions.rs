@@ -42,13 +42,32 @@ impl Tracker {
         self.applied_ahead.remove(name);
         self.apply_late_successes(facts, name, transition).await?;
         self.apply(facts, name, transition).await?;
-        if is_past_outage(transition)
-            && let Some(monitor) = facts.monitor_info(name).await?
-        {
-            let change = change(facts, name, monitor, transition);
+        let outage = first_failure(transition)..transition.since;
+        if is_past_outage(transition) && !facts.is_in_maintenance(name, &outage) {
+            self.handle_past_outage(facts, name, transition, true)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Records an incident for an outage that had ended before its results arrived.
+    pub async fn handle_past_outage<E>(
+        &mut self,
+        facts: &impl Facts<E>,
+        name: &str,
+        transition: &Transition,
+        is_announced: bool,
+    ) -> Result<(), E> {
+        let Some(monitor) = facts.monitor_info(name).await? else {
+            return Ok(());
+        };
+        let change = change(facts, name, monitor, transition);
+        if is_announced {
             let now = facts.now().max(transition.at);
             self.engine
                 .record_past_outage(change, transition.since, now);
+        } else {
+            self.engine.list_past_outage(change, transition.since);
         }
         Ok(())
     }

@@ -49,8 +49,11 @@ pub struct PastStatus {
     pub reason: Lenient<AlertReason>,
     /// The reason, as sentences.
     pub why: String,
-    /// The verdict at that time. Null if none is stored.
+    /// The verdict at that time, or the state that late results or a correction give it. Null if it is not known.
     pub verdict: Option<PastVerdict>,
+    /// Whether a person has marked the failure at that time as a false alarm.
+    #[serde(default)]
+    pub is_false_alarm: bool,
     /// The failed probes that are nearest to that time.
     pub failure: Option<PastFailure>,
     /// Start of the time that `regions` covers.

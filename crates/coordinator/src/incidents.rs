@@ -16,6 +16,7 @@ mod failures;
 mod false_alarms;
 mod inputs;
 mod listing;
+mod past_outages;
 mod paths;
 mod rechecks;
 mod rows;

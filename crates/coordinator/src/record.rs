@@ -9,11 +9,12 @@ mod follower;
 mod gaps;
 mod history;
 mod measuring;
+pub(crate) mod past_outages;
 mod probes;
 mod retention;
 mod rows;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -21,12 +22,13 @@ use std::sync::atomic::AtomicBool;
 use api_types::internal::Availability;
 use model::MonitorId;
 use parking_lot::{Mutex, RwLock};
-use record::{Annotations, Context, Gaps, Log, Timeline};
+use record::{Context, Gaps, Log, Timeline};
 use store::{DynStore, StoreError};
 use tokio::sync::Notify;
 use verdict::Ms;
 
 use crate::base::clock::unix_ms;
+use crate::base::table::Entries;
 use crate::history::rollups::Rollups;
 use crate::monitors::maintenance::MaintenanceSchedule;
 use crate::scheduling::request_budget::RequestBudgets;
@@ -35,7 +37,7 @@ use crate::status::reader::StatusReader;
 use cache::Cache;
 use gaps::GapRecorder;
 pub(crate) use history::History;
-use rows::Window;
+use rows::{HEADS, Window};
 
 /// The components from which the record is written.
 #[derive(Debug)]
@@ -66,7 +68,7 @@ pub(crate) struct Record {
     gaps: GapRecorder,
     /// When a coordinator last ran before this one, or else when this one started.
     started_after: Ms,
-    annotations: RwLock<BTreeMap<String, Annotations>>,
+    annotations: RwLock<annotations::Loaded>,
     /// Locked from the read of the annotations until they are replaced.
     annotating: tokio::sync::Mutex<()>,
     cache: Cache,
@@ -120,6 +122,43 @@ impl Record {
     /// Returns the times in which the coordinator evaluated nothing.
     pub(crate) fn gaps(&self) -> Gaps {
         self.gaps.current()
+    }
+
+    /// Returns whether the state at a time can differ from the verdict, because of a gap or an annotation.
+    /// This needs no store.
+    pub(crate) fn may_differ_from_verdict(&self, monitor: &str, shard: u16, at: Ms) -> bool {
+        let annotations = self.annotations.read();
+        let is_annotated = annotations
+            .by_monitor
+            .get(monitor)
+            .is_some_and(|own| own.end() >= at);
+        is_annotated || self.gaps.has_gap_after(shard, at)
+    }
+
+    /// Returns whether a name has a log, even if its monitor was deleted.
+    pub(crate) async fn has_log(&self, monitor: &MonitorId) -> Result<bool, StoreError> {
+        Ok(HEADS
+            .get(&self.sources.store, monitor.as_str())
+            .await?
+            .is_some())
+    }
+
+    /// Returns the names, in order, whose monitors were deleted at or after `since` and not created again.
+    pub(crate) async fn deleted_names(&self, since: Ms) -> Result<Vec<String>, StoreError> {
+        let (summaries, mut names) = (self.sources.status.summaries(), Vec::new());
+        let mut rows = Entries::new(&self.sources.store, HEADS.collection(), "");
+        while let Some((name, bytes)) = rows.next().await? {
+            if !summaries.has(&name)
+                && let Some(head) = HEADS.decode(&name, &bytes)?
+                && head
+                    .name
+                    .deletion
+                    .is_none_or(|deletion| deletion.at >= since)
+            {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 
     /// Reports that incidents have concluded something new about a monitor's refusals.
@@ -176,7 +215,7 @@ impl Record {
 
         let row = self.sources.status.summaries().get(name);
         let access = self.sources.access.read().get(name).cloned();
-        let annotations = self.annotations.read().get(name).cloned();
+        let annotations = self.annotations.read().by_monitor.get(name).cloned();
         let context = Context {
             gaps: &[&gaps, &self.gaps.of_shard(history.monitor.shard())],
             annotations: &annotations.unwrap_or_default(),

@@ -34,6 +34,7 @@ use storage::{Head, Watermark};
 use votes::VoteHistory;
 
 use crate::base::clock::unix_ms;
+use crate::record::Record;
 use crate::resources::Resources;
 use crate::scheduling::request_budget::RequestBudgets;
 use crate::status::access_histories::AccessHistories;
@@ -52,6 +53,7 @@ pub(crate) struct Sources {
     pub(crate) resources: Arc<Resources>,
     pub(crate) status: StatusReader,
     pub(crate) access: AccessHistories,
+    pub(crate) record: Arc<Record>,
     pub(crate) budgets: Arc<RequestBudgets>,
 }
 
@@ -203,8 +205,7 @@ impl Slos {
 
     /// Plans to count a period again in each SLO that selected `monitor` in it, also in finished
     /// months. The plan is durable after the counter's next commit.
-    #[expect(dead_code, reason = "corrections of the record will call it")]
-    pub(crate) fn count_again(&self, monitor: &str, period: &Range<Ms>) {
+    fn count_again(&self, monitor: &str, period: &Range<Ms>) {
         let time = period.start / 1000..period.end.div_ceil(1000);
         for slo in self.state.lock().slos.values_mut() {
             if slo.past.selected(monitor, &time) {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use api_types::Time;
 use api_types::incidents::{Incident, MemberState};
 use assessment::internal::Concern;
+use serde::{Deserialize, Serialize};
 use verdict::Ms;
 
 /// The annotations of one monitor.
@@ -17,8 +18,23 @@ pub struct Annotations {
     pub corrections: Vec<(Correction, Range<Ms>)>,
 }
 
-/// What a person has declared about a past time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+impl Annotations {
+    /// Returns a time after which none of them has any effect.
+    #[must_use]
+    pub fn end(&self) -> Ms {
+        let corrected = self.corrections.iter().map(|(_, period)| period);
+        let ends = self
+            .false_alarms
+            .iter()
+            .chain(corrected)
+            .map(|period| period.end);
+        ends.max().map_or(0, |end| end + crate::MINUTE)
+    }
+}
+
+/// What a person has declared about a past time. This is a stored format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Correction {
     /// The server was in maintenance.
     Maintenance,

@@ -115,13 +115,7 @@ impl Timeline {
         let faults = self.faults[first..].iter();
         let faults = faults.take_while(|fault| fault.period.start < part.end);
         let named = faults.flat_map(|fault| &fault.regions);
-        // A single failure in another region does not make it a part of the outage.
-        let measured = span.regions.iter().flatten();
-        let measured = measured.filter(|(_, share)| **share >= Share::new(1, 2));
-        named
-            .chain(measured.map(|(name, _)| name))
-            .cloned()
-            .collect()
+        named.chain(span.failing_regions()).cloned().collect()
     }
 
     /// Returns the figures of a period that has elapsed.

@@ -159,6 +159,12 @@ impl Gaps {
         Some(from..now)
     }
 
+    /// Returns whether any gap ends after a time, or continues.
+    #[must_use]
+    pub fn has_any_after(&self, at: Ms, now: Ms) -> bool {
+        self.past.last().is_some_and(|gap| gap.end > at) || self.open(now).is_some()
+    }
+
     /// Returns all gaps up to `now`, oldest first.
     pub fn all(&self, now: Ms) -> impl Iterator<Item = Range<Ms>> {
         self.past.iter().cloned().chain(

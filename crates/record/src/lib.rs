@@ -24,7 +24,7 @@ pub use gaps::{Gaps, Progress};
 pub use log::{Day, DayNumber, Entry, Head, Log, Measurement, PageLog};
 pub use measure::{Probe, Quorum, Sighting, measure, whole_slices};
 pub use share::Share;
-pub use timeline::{Context, Exclusion, Span, Timeline};
+pub use timeline::{Context, Exclusion, Source, Span, Timeline};
 
 use verdict::Ms;
 

@@ -37,13 +37,28 @@ pub enum Exclusion {
     FalseAlarm,
 }
 
+/// What has decided the state of a span.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// The verdict, or the lack of one.
+    Verdict,
+    /// Results that arrived late.
+    LateResults,
+    /// Planned maintenance during a gap.
+    Plan,
+    /// A person's mark on an incident.
+    FalseAlarm,
+    /// A person's correction.
+    Correction,
+}
+
 /// A time with one state. It lasts until the next span begins, which can be at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span {
     /// Its start.
-    from: Ms,
+    pub from: Ms,
     /// When its state was declared, which can be later.
-    at: Ms,
+    pub at: Ms,
     /// The first failed probe, if it precedes `from`.
     began: Option<Ms>,
     /// The state that the figures count.
@@ -58,7 +73,8 @@ pub struct Span {
     is_resumed: bool,
     /// Whether no verdict was evaluated.
     is_in_gap: bool,
-    is_false_alarm: bool,
+    /// What has decided the state.
+    pub source: Source,
 }
 
 impl Span {
@@ -73,7 +89,7 @@ impl Span {
             declared: entry.service,
             is_resumed: false,
             is_in_gap: false,
-            is_false_alarm: false,
+            source: Source::Verdict,
         }
     }
 
@@ -85,10 +101,29 @@ impl Span {
 
     /// Returns whether no verdict was evaluated, and no late result has arrived.
     fn is_unfilled_gap(&self) -> bool {
-        self.is_in_gap && self.service == Service::Unseen && !self.is_false_alarm
+        self.is_in_gap && self.service == Service::Unseen && self.source != Source::FalseAlarm
     }
 
-    const fn set(&mut self, service: Service) {
+    /// Returns why the probes of this time count in no SLO, if they do not.
+    #[must_use]
+    pub fn exclusion(&self) -> Option<Exclusion> {
+        if self.service == Service::Maintenance {
+            return Some(Exclusion::Maintenance);
+        }
+        (self.source == Source::FalseAlarm).then_some(Exclusion::FalseAlarm)
+    }
+
+    /// Returns the regions of a partial outage in which most probes failed. A single failure in another
+    /// region does not make it a part of the outage.
+    pub fn failing_regions(&self) -> impl Iterator<Item = &String> {
+        let measured = self.regions.iter().flatten();
+        let failing = measured
+            .filter(|(_, share)| self.service == Service::Partial && **share >= Share::new(1, 2));
+        failing.map(|(name, _)| name)
+    }
+
+    const fn set(&mut self, service: Service, source: Source) {
+        self.source = source;
         self.service = service;
         self.declared = service;
     }
@@ -233,6 +268,17 @@ impl Timeline {
         self.spans[..self.spans.partition_point(|span| span.from <= at)].last()
     }
 
+    /// Returns since when the state at a time has lasted, as far as the log was read.
+    #[must_use]
+    pub fn state_since(&self, at: Ms) -> Option<Ms> {
+        let service = self.at(at)?.service;
+        let earlier = self.spans.iter().rev().skip_while(|span| span.from > at);
+        earlier
+            .take_while(|span| span.service == service)
+            .last()
+            .map(|span| span.from)
+    }
+
     /// Returns the spans that overlap the elapsed part of a period, each with its part of it.
     pub fn within(&self, period: &Range<Ms>) -> impl Iterator<Item = (Range<Ms>, &Span)> + use<'_> {
         let (start, end) = (period.start, period.end.min(self.now));
@@ -260,12 +306,9 @@ impl Timeline {
     /// Returns the parts of a period whose probes count in no SLO, oldest first.
     #[must_use]
     pub fn exclusions(&self, period: &Range<Ms>) -> Vec<(Range<Ms>, Exclusion)> {
-        let excluded = self.within(period).filter_map(|(part, span)| {
-            if span.service == Service::Maintenance {
-                return Some((part, Exclusion::Maintenance));
-            }
-            span.is_false_alarm.then_some((part, Exclusion::FalseAlarm))
-        });
+        let excluded = self
+            .within(period)
+            .filter_map(|(part, span)| Some((part, span.exclusion()?)));
         excluded.collect()
     }
 }

@@ -143,7 +143,7 @@ pub mod internal {
     pub use crate::transition::explanation_list::{
         Explanations, add_ages, remove_private, take_ages,
     };
-    pub use crate::transition::lateness::is_past_outage;
+    pub use crate::transition::lateness::{is_past_outage, past_outage};
     pub use crate::witness::fault_place::{Area, Sides, Site, current_place, transition_place};
 }
 

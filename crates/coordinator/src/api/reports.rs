@@ -178,8 +178,11 @@ pub(super) async fn past_status(
     Id(id): Id,
     query: Query,
 ) -> Result<Json<PastStatus>, Problem> {
-    let monitor = state.store.monitor(&parse_id(&id)?).await?;
-    let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
+    let monitor = parse_id(&id)?;
+    let spec = state.store.monitor(&monitor).await?.map(|known| known.spec);
+    if spec.is_none() && !state.features.record.has_log(&monitor).await? {
+        return Err(Problem::no_monitor(&id));
+    }
 
     let now = unix_ms(telemetry::clock::wall());
     let at = query.time("at")?.map_or(now, unix_ms);
@@ -192,8 +195,9 @@ pub(super) async fn past_status(
     let interval = state
         .scheduling
         .budgets
-        .interval(&monitor.id)
-        .unwrap_or(monitor.spec.interval.duration());
+        .interval(&monitor)
+        .or(spec.as_ref().map(|spec| spec.interval.duration()))
+        .unwrap_or(DEFAULT_WITHIN);
     let within = query
         .value("within", str::parse::<Period>)?
         .map_or(interval.clamp(DEFAULT_WITHIN, MAX_WITHIN), Period::duration);
@@ -210,11 +214,17 @@ pub(super) async fn past_status(
         now,
     };
     let _turn = state.reports.acquire().await;
-    Ok(Json(
-        reader
-            .read(&monitor, at.min(now), duration_ms(within))
-            .await?,
-    ))
+    let span = duration_ms(
+        spec.map(|spec| spec.policy)
+            .unwrap_or_default()
+            .least_span(),
+    );
+    let status = reader
+        .read(&monitor, span, at.min(now), duration_ms(within))
+        .await?;
+    status
+        .map(Json)
+        .ok_or_else(|| invalid_query("at: is before this monitor was created; choose a later time"))
 }
 
 pub(super) async fn settings(State(state): Shared) -> Json<DescribedSettings> {

@@ -39,7 +39,7 @@ pub(super) async fn build(parts: &Parts<'_>) -> anyhow::Result<Features> {
     let record = record::build(parts).await?;
     let notifier = notifications::build(parts).await?;
     let deploys = deploys::build(parts, &notifier).await?;
-    let slos = slos::build(parts).await?;
+    let slos = slos::build(parts, &record).await?;
     let incidents = incidents::build(parts, &record, &notifier, &deploys, &slos).await?;
     let status_pages = status_pages::build(parts, &record, &incidents).await?;
     notifier.set_last_active(record.gaps().last_tick());

@@ -186,6 +186,12 @@ impl Facts<StoreError> for Lookup<'_> {
             .version_rollout
     }
 
+    fn is_in_maintenance(&self, name: &str, period: &Range<Ms>) -> bool {
+        let schedule = &self.service.sources.maintenance;
+        name.parse()
+            .is_ok_and(|monitor| schedule.covers(&monitor, period))
+    }
+
     async fn latest_outage(&self, name: &str) -> Result<Option<Record>, StoreError> {
         let store = &self.service.sources.store;
         for id in rows::ids_of_monitor(store, name)

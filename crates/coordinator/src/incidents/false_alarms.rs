@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use alerting::internal::MAX_LEAD_IN;
 use api_types::Time;
 use api_types::failures::FalseAlarm;
 use api_types::incidents::{Incident, MemberState, NewNote};
-use incident::Ms;
 use incident::internal::Author;
+use incident::{MINUTE, Ms};
 use record::failing_periods;
 use serde::{Deserialize, Serialize};
 use store::{Store as _, StoreError, Transaction};
@@ -15,7 +16,7 @@ use store::{Store as _, StoreError, Transaction};
 use super::Incidents;
 use super::actions::{ActionError, clean};
 use crate::base::table::{OnCorrupt, Table};
-use crate::record::annotations::FALSE_ALARMS;
+use crate::record::annotations::{FALSE_ALARMS, revise};
 
 const MAX_REASON: usize = 500;
 /// The marks of whole incidents by their number, and those of single members by [`member_key`].
@@ -150,6 +151,10 @@ impl Incidents {
         };
 
         let mut transaction = Transaction::new();
+        for (monitor, period) in failing_periods(&seen) {
+            let around = period.start.saturating_sub(MAX_LEAD_IN)..period.end + MINUTE;
+            transaction = revise(transaction, &monitor, around)?;
+        }
         if let Some(reason) = reason {
             let mut shown = FalseAlarm::default();
             shown.reason = reason;

@@ -86,6 +86,7 @@ impl Incidents {
     ) -> Result<(), StoreError> {
         let is_scan = tick % SCAN_TICKS == SCAN_TICKS - 1;
         let scan = if is_scan {
+            self.record_past_outages().await?;
             let is_due = tick >= *examine_at;
             let known = self
                 .read(|engine| is_due.then(|| engine.subjects()))

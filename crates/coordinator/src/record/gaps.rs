@@ -106,6 +106,16 @@ impl GapRecorder {
             .inspect_err(|_| self.unstored_shards.lock().extend(shards))
     }
 
+    pub(super) fn has_gap_after(&self, shard: u16, at: Ms) -> bool {
+        let now = super::now();
+        let in_shard = self
+            .shards
+            .lock()
+            .get(&shard)
+            .is_some_and(|gaps| gaps.has_any_after(at, now));
+        in_shard || self.current.lock().has_any_after(at, now)
+    }
+
     pub(super) fn of_shard(&self, shard: u16) -> Gaps {
         self.shards.lock().get(&shard).cloned().unwrap_or_default()
     }

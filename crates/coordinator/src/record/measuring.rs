@@ -13,9 +13,11 @@ use store::{Store as _, StoreError, Transaction};
 use tokio::time::Instant;
 use verdict::Ms;
 
+use super::annotations::revise;
 use super::follower::Change;
+use super::past_outages::{self, Agents, PAST_OUTAGES, PastOutages};
 use super::rows::UNMEASURED;
-use super::{History, Record, now, probes};
+use super::{Audience, History, Record, now, probes};
 use crate::base::clock::duration_ms;
 use crate::status::backlogs::{BACKLOGS, Backlog};
 
@@ -67,7 +69,8 @@ impl Change for Measured {
 
 /// A monitor that is about to be measured.
 struct Job {
-    monitor: MonitorId,
+    history: History,
+    agents: Agents,
     period: Range<Ms>,
     verdicts: Timeline,
     quorum: Quorum,
@@ -167,25 +170,45 @@ impl Record {
         }
         let wanted = jobs
             .iter()
-            .filter_map(|job| Some((job.monitor.as_str(), job.probes.clone()?)));
+            .filter_map(|job| Some((job.history.monitor.as_str(), job.probes.clone()?)));
         let mut found = probes::read(&self.sources, shard, &wanted.collect()).await?;
 
-        let mut changes = Vec::new();
+        let (mut changes, mut transaction) = (Vec::new(), Transaction::new());
         for job in jobs {
-            let own = found.remove(job.monitor.as_str()).unwrap_or_default();
+            let probes = found
+                .remove(job.history.monitor.as_str())
+                .unwrap_or_default();
             // A backlog of days takes too long for a worker that also evaluates verdicts.
-            let change = tokio::task::spawn_blocking(move || {
-                let probes = Vec::from_iter(own.iter().map(probes::StoredProbe::borrowed));
+            let measuring = tokio::task::spawn_blocking(move || {
+                let borrowed = Vec::from_iter(probes.iter().map(probes::StoredProbe::borrowed));
                 let measured = Measured {
-                    measurements: measure(&job.verdicts, &probes, job.quorum, &job.period),
-                    period: job.period,
+                    measurements: measure(&job.verdicts, &borrowed, job.quorum, &job.period),
+                    period: job.period.clone(),
                     settled: now.saturating_sub(RESULT_DELAY),
                 };
-                (job.monitor, measured)
+                (job, probes, measured)
             });
-            changes.push(change.await.map_err(StoreError::permanent)?);
+            let (mut job, probes, measured) = measuring.await.map_err(StoreError::permanent)?;
+
+            let before = self.timeline_of(&job.history, Audience::Unrestricted);
+            measured.apply(self, &mut job.history);
+            let timeline = self.timeline_of(&job.history, Audience::Unrestricted);
+            let outages = past_outages::find(&timeline, &job.period, &probes, job.agents, now);
+            let monitor = job.history.monitor;
+            // SLOs have counted the probes without knowing which outages were only regional.
+            if timeline.outages(&job.period) != before.outages(&job.period) {
+                transaction = revise(transaction, monitor.as_str(), job.period)?;
+            }
+            if !outages.is_empty() {
+                let row = PastOutages {
+                    monitor: monitor.to_string(),
+                    outages,
+                };
+                transaction = PAST_OUTAGES.put(transaction, format!("{monitor} {now}"), &row)?;
+            }
+            changes.push((monitor, measured));
         }
-        self.change(&changes, Transaction::new()).await
+        self.change(&changes, transaction).await
     }
 
     fn interval(&self, monitor: &str) -> Ms {
@@ -228,16 +251,20 @@ impl Record {
             .map(|it| it.spec.policy);
         let policy = policy.unwrap_or_default();
         let row = self.sources.status.summaries().get(monitor.as_str());
-        let agents = row.map_or(0, |row| row.summary.quorum).max(2);
+        let agents = Agents {
+            quorum: row.as_ref().map_or(0, |row| row.summary.quorum).max(2),
+            independent: row.map_or(0, |row| row.summary.independent),
+        };
         let context = CONTEXT_INTERVALS * self.interval(monitor.as_str());
         Ok(Some(Job {
             probes: measurable.map(|it| it.start.saturating_sub(context)..it.end + context),
             quorum: Quorum {
-                agents: agents as usize,
+                agents: agents.quorum as usize,
                 is_strict: policy.strict || policy.quorum.is_some(),
                 span: duration_ms(policy.least_span()),
             },
-            monitor,
+            history,
+            agents,
             period,
             verdicts,
         }))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use assessment::internal::{Grade, is_own_error};
 use model::verdict::Fault;
-use model::{Monitor, MonitorId, Reason};
+use model::{Failure, Monitor, MonitorId, Outcome, Reason};
 use prost::Message as _;
 use record::{Probe, Sighting};
 use rpc::internal::v1::record::Kind;
@@ -39,6 +39,7 @@ pub(super) struct StoredProbe {
     interval: Ms,
     is_late: bool,
     sighting: Sighting,
+    pub(super) failure: Option<Failure>,
 }
 
 impl StoredProbe {
@@ -228,6 +229,10 @@ pub(super) async fn read(
                         interval: gate_slots::regular_interval(probe.slot, at) * 1000,
                         is_late: has_arrived_late(from, &record.other_boot_id, probe),
                         sighting,
+                        failure: match convert::outcome_from(probe) {
+                            Ok(Outcome::Failed(failure)) => Some(failure),
+                            Ok(_) | Err(_) => None,
+                        },
                     });
                 }
             }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use model::MonitorId;
 use record::DAY;
 use store::{StoreError, Transaction};
 use verdict::Ms;
 
 use super::Record;
+use super::annotations::CORRECTIONS;
 use super::rows::{self, DAYS, HEADS, StoredHead, day_id};
 
 const RETENTION: Ms = 400 * DAY;
@@ -32,6 +34,24 @@ impl Record {
         }
     }
 
+    /// Deletes a name's log and its part of each correction. Returns whether it had a log.
+    pub(crate) async fn erase(&self, monitor: &MonitorId) -> Result<bool, StoreError> {
+        let (name, _writing) = (monitor.as_str(), self.writing.lock().await);
+        let Some(head) = HEADS.get(&self.sources.store, name).await? else {
+            return Ok(false);
+        };
+        let mut writes = rows::deletion(name, &head.log);
+        for mut correction in self.corrections() {
+            if correction.monitors.remove(name) {
+                let remaining = (!correction.monitors.is_empty()).then_some(&correction);
+                writes = CORRECTIONS.write(writes, &correction.id, remaining)?;
+            }
+        }
+        self.commit(writes, std::iter::once(name)).await?;
+        self.reload_annotations().await?;
+        Ok(true)
+    }
+
     async fn expire(&self, oldest: Ms) -> Result<(), StoreError> {
         let store = &self.sources.store;
         let mut heads = HEADS.scan(store, "");
@@ -46,7 +66,16 @@ impl Record {
                     .await?;
             }
         }
-        Ok(())
+
+        let expired = self
+            .corrections()
+            .into_iter()
+            .filter(|correction| correction.period.end < oldest);
+        let writes = expired.fold(Transaction::new(), |writes, it| {
+            CORRECTIONS.delete(writes, it.id)
+        });
+        self.commit(writes, std::iter::empty()).await?;
+        self.reload_annotations().await
     }
 }
 

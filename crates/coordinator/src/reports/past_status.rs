@@ -4,22 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use alerting::internal::{PastFacts, PastProbe};
-use api_types::internal::{PastRegion, PastStatus};
-use model::{Monitor, MonitorId, Outcome};
+use api_types::internal::{PastRegion, PastStatus, PastVerdict};
+use model::verdict::Verdict;
+use model::{MonitorId, Outcome};
+use record::{Service, Source, Timeline};
 use store::{DynStore, PIECE_MS, StoreError};
-use verdict::Ms;
+use verdict::{Ms, Transition};
 use window::{Counted, Rollup};
 
 use super::totals::Cover;
-use crate::base::clock::duration_ms;
 use crate::control::transitions;
 use crate::history::probes::{EvidenceCursor, Stored};
 use crate::history::rollups::Rollups;
 use crate::incidents::Incidents;
-use crate::record::Record;
+use crate::record::{Audience, Record};
 
 /// Probes are read this far beyond the window, to find the ends of a failure.
 const MARGIN: Ms = 600_000;
+/// An agent stops probing after this long without a coordinator.
+const MAX_BACKLOG_AGE: Ms = 8 * record::DAY;
+
+/// The results by region.
+type Totals = BTreeMap<String, Rollup>;
 
 /// The sources of an answer.
 pub(crate) struct PastReader<'a> {
@@ -33,16 +39,37 @@ pub(crate) struct PastReader<'a> {
 }
 
 impl PastReader<'_> {
-    /// Explains the failure that is nearest to `at`, and at most `within` away.
+    /// Explains the failure that is nearest to `at`, and at most `within` away. Returns `None` if the
+    /// name then belonged to a server that the reader may not see.
     pub(crate) async fn read(
         &self,
-        monitor: &Monitor,
+        monitor: &MonitorId,
+        outage_span: Ms,
         at: Ms,
         within: Ms,
-    ) -> Result<PastStatus, StoreError> {
-        let window = at.saturating_sub(within)..(at + within).min(self.now);
-        let wider = window.start.saturating_sub(MARGIN)..window.end + MARGIN;
-        let mut probes = self.probes(&monitor.id, &wider).await?;
+    ) -> Result<Option<PastStatus>, StoreError> {
+        let around = at.saturating_sub(within + MARGIN)..at + within + MARGIN;
+        let timeline = self
+            .record
+            .timeline(monitor, &around, Audience::of_key(self.allowed))
+            .await?;
+        let first = timeline.visible_from();
+        if at < first {
+            return Ok(None);
+        }
+        let window = at.saturating_sub(within).max(first)..(at + within).min(self.now);
+        let wider = around.start.max(first)..window.end + MARGIN;
+
+        // A backlog can have arrived at any later time.
+        let mut spans = timeline.within(&wider);
+        let has_backlog = spans
+            .any(|(_, span)| span.source != Source::Verdict || span.service == Service::Unseen);
+        let arrived_by = if has_backlog {
+            self.now
+        } else {
+            wider.end + MARGIN
+        };
+        let mut probes = self.probes(monitor, &wider, arrived_by).await?;
         let is_beyond_retention =
             at + Ms::from(self.rollups.retention.evidence_hours) * PIECE_MS < self.now;
         if is_beyond_retention && probes.first().is_some_and(|oldest| oldest.at > at) {
@@ -50,61 +77,70 @@ impl PastReader<'_> {
             probes.clear();
         }
 
-        let mut totals = BTreeMap::<String, Rollup>::new();
-        for probe in probes.iter().filter(|probe| window.contains(&probe.at)) {
-            totals
-                .entry(probe.region.clone())
-                .or_default()
-                .count(probe.failure.map_or(Counted::Ok, Counted::Failed));
-        }
-
-        let mut counted = window.clone();
-        let mut details_expired = false;
-        if totals.is_empty() {
-            let cover = Cover::of(&window, self.rollups, self.now);
-            totals = cover.read(self.store, &monitor.id).await?;
-            counted = cover.period().unwrap_or(counted);
-            // A disk limit can delete probes early.
-            details_expired = is_beyond_retention
-                || probes.is_empty() && totals.values().any(|total| total.uptime().is_some());
-            if !details_expired {
-                totals.clear();
-            }
-        }
+        let expired = self
+            .expired_totals(monitor, &window, &probes, is_beyond_retention)
+            .await?;
+        let details_expired = expired.is_some();
+        let (counted, totals) =
+            expired.unwrap_or_else(|| (window.clone(), count(&probes, &window)));
 
         let gaps = self.record.gaps();
         let (mut transitions, transitions_evicted) =
-            transitions::since(self.store, &monitor.id, 0).await?;
+            transitions::since(self.store, monitor, 0).await?;
         gaps.steps.truncate(&mut transitions, at, self.now);
 
         let facts = PastFacts {
-            monitor: monitor.id.to_string(),
+            monitor: monitor.to_string(),
             at,
             window,
             probes,
             details_expired,
             regions: totals.into_iter().filter_map(region).collect(),
+            recorded: recorded(&timeline, at, transitions.first()),
+            is_false_alarm: timeline
+                .at(at)
+                .is_some_and(|span| span.source == Source::FalseAlarm),
             transitions,
             transitions_evicted,
             gaps: gaps.all(self.now).collect(),
             incidents: self
                 .incidents
-                .routed(monitor.id.as_str(), &wider, self.allowed)
+                .routed(monitor.as_str(), &wider, self.allowed)
                 .await?,
-            outage_span: duration_ms(monitor.spec.policy.least_span()),
+            outage_span,
         };
         let mut status = facts.explain();
         if details_expired {
             status.from = api_types::Time::from_unix_ms(counted.start);
             status.to = api_types::Time::from_unix_ms(counted.end);
         }
-        Ok(status)
+        Ok(Some(status))
+    }
+
+    /// Returns the rollups around a window and the time that they cover, if its single probes have expired.
+    async fn expired_totals(
+        &self,
+        monitor: &MonitorId,
+        window: &Range<Ms>,
+        probes: &[PastProbe],
+        is_beyond_retention: bool,
+    ) -> Result<Option<(Range<Ms>, Totals)>, StoreError> {
+        if probes.iter().any(|probe| window.contains(&probe.at)) {
+            return Ok(None);
+        }
+        let cover = Cover::of(window, self.rollups, self.now);
+        let totals = cover.read(self.store, monitor).await?;
+        // A disk limit can delete probes early.
+        let has_expired = is_beyond_retention
+            || probes.is_empty() && totals.values().any(|total| total.uptime().is_some());
+        Ok(has_expired.then(|| (cover.period().unwrap_or_else(|| window.clone()), totals)))
     }
 
     async fn probes(
         &self,
         monitor: &MonitorId,
         period: &Range<Ms>,
+        arrived_by: Ms,
     ) -> Result<Vec<PastProbe>, StoreError> {
         let mut probes = Vec::new();
         let visit = |record: Stored<'_>| {
@@ -128,12 +164,54 @@ impl PastReader<'_> {
             }
         };
         EvidenceCursor::new(period.start)
-            .read(self.store, monitor, period.end + MARGIN, visit)
+            .read(
+                self.store,
+                monitor,
+                arrived_by.min(period.end + MAX_BACKLOG_AGE),
+                visit,
+            )
             .await?;
 
         probes.sort_by_key(|probe| probe.at);
         Ok(probes)
     }
+}
+
+fn count(probes: &[PastProbe], window: &Range<Ms>) -> Totals {
+    let mut totals = Totals::new();
+    for probe in probes.iter().filter(|probe| window.contains(&probe.at)) {
+        let total = totals.entry(probe.region.clone()).or_default();
+        total.count(probe.failure.map_or(Counted::Ok, Counted::Failed));
+    }
+    totals
+}
+
+/// Returns the state at a time, unless the monitor's transitions have it. `oldest` is the first of those.
+fn recorded(timeline: &Timeline, at: Ms, oldest: Option<&Transition>) -> Option<PastVerdict> {
+    let span = timeline.at(at)?;
+    let why = match span.source {
+        Source::LateResults => "Results that arrived late show this state",
+        Source::Plan => "Maintenance was planned for this time",
+        Source::Correction => "A person has corrected this time",
+        Source::Verdict if oldest.is_none_or(|oldest| oldest.at > at) => {
+            "The details of this verdict are no longer stored"
+        }
+        Source::Verdict if span.at > at => "The probes had this state before the verdict followed",
+        Source::Verdict | Source::FalseAlarm => return None,
+    };
+    let verdict = match span.service {
+        Service::Up => Verdict::Up,
+        Service::Degraded => Verdict::Degraded,
+        Service::Partial => Verdict::Regional,
+        Service::Down => Verdict::Outage,
+        Service::Maintenance => Verdict::Maintenance,
+        Service::Unseen | Service::Unmonitored => return None,
+    };
+    Some(PastVerdict {
+        verdict: verdict.into(),
+        since: api_types::Time::from_unix_ms(timeline.state_since(at)?),
+        why: why.to_owned(),
+    })
 }
 
 fn region((region, total): (String, Rollup)) -> Option<PastRegion> {

@@ -22,6 +22,7 @@ use super::storage::{self, Watermark};
 use super::tally::{Selection, Tally};
 use super::votes::VoteHistory;
 use super::{Slos, now_ms};
+use crate::record::annotations::{REVISIONS, Revision};
 
 /// How often new evidence is counted.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -95,6 +96,11 @@ impl Counter {
         }
         self.refresh_definitions().await?;
         self.record_terms();
+        // The record decides the exclusions.
+        if !self.slos.sources.record.has_started() {
+            return self.commit().await;
+        }
+        self.plan_revisions().await?;
         if let Some(through) = self.settled() {
             self.count_new(through).await?;
             self.revise_failures().await?;
@@ -108,6 +114,23 @@ impl Counter {
         }
         self.writes.extend(self.slos.evaluate_alerts(now_ms()));
         self.commit().await
+    }
+
+    /// Plans to count the periods again that the record has revised.
+    async fn plan_revisions(&mut self) -> Result<(), StoreError> {
+        let sources = &self.slos.sources;
+        let revisions: Vec<(String, Revision)> =
+            REVISIONS.scan(&sources.store, "").collect().await?;
+        if revisions.is_empty() {
+            return Ok(());
+        }
+        sources.record.reload_annotations().await?;
+        for (id, revision) in revisions {
+            self.slos.count_again(&revision.monitor, &revision.period);
+            self.writes
+                .extend(REVISIONS.delete(Transaction::new(), id).writes);
+        }
+        Ok(())
     }
 
     /// Notes the durable position, and returns the newest one that can be counted.

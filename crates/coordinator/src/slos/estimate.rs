@@ -108,7 +108,7 @@ impl<'a> Estimator<'a> {
 
     /// Returns the parts of a region's hour, in the order in which they get failures.
     async fn parts(&mut self, region: &str, start: Ms) -> Result<Vec<Part>, StoreError> {
-        let (store, monitor) = (&self.sources.store, self.id.as_str());
+        let (sources, monitor) = (self.sources, self.id.as_str());
         let hour = start..start + HOUR_MS;
         let lockouts = self
             .access
@@ -117,7 +117,7 @@ impl<'a> Estimator<'a> {
         let has_lockout = lockouts
             .iter()
             .any(|lockout| lockout.start < hour.end && start < lockout.end);
-        let is_steady = self.periods.is_steady(store, monitor, &hour).await? && !has_lockout;
+        let is_steady = self.periods.is_steady(sources, monitor, &hour).await? && !has_lockout;
         let step = if is_steady {
             HOUR_MS as usize
         } else {
@@ -135,7 +135,7 @@ impl<'a> Estimator<'a> {
             };
             let mut period = self
                 .periods
-                .of(store, monitor, &self.current, origin)
+                .of(sources, monitor, self.id.shard(), &self.current, origin)
                 .await?;
             let transitions = self.periods.transitions(monitor).unwrap_or_default();
             if period == Period::Normal && has_led_to_regional_fault(transitions, origin) {

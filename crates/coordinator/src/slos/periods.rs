@@ -1,4 +1,4 @@
-//! Finds the verdict that a monitor had when a probe started.
+//! Finds what a monitor's record and verdict mean for a probe.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -6,22 +6,28 @@ use std::ops::Range;
 use alerting::internal::{MAX_LEAD_IN, Origin, period};
 use model::MonitorId;
 use model::verdict::Verdict;
+use record::{DAY, Exclusion, Source, Span, Timeline};
 use slo::Period;
 use store::{DynStore, MAX_TRANSITIONS, StoreError};
 use verdict::{Ms, Transition};
 
 use super::Sources;
 use crate::control::transitions;
+use crate::record::Audience;
 use crate::status::summaries::Summary;
 
 /// Number of transitions that are read first. They nearly always reach back far enough.
 const FIRST_READ: usize = 4;
+/// The record and the stored evidence can date the same probe differently by up to this much.
+const DATING_ERROR: Ms = 1000;
 
 /// Reads and caches the transitions of monitors during one scan.
 #[derive(Debug, Default)]
 pub(super) struct Periods {
     /// The limit of the last read and the transitions that it returned, newest first.
     monitors: HashMap<String, (usize, Vec<Transition>)>,
+    /// The timelines, each with the time from which it is valid.
+    timelines: HashMap<String, (Ms, Timeline)>,
 }
 
 impl Periods {
@@ -46,35 +52,85 @@ impl Periods {
     /// Returns whether [`Self::of`] gives an agent the same period throughout `time`.
     pub(super) async fn is_steady(
         &mut self,
-        store: &DynStore,
+        sources: &Sources,
         monitor: &str,
         time: &Range<Ms>,
     ) -> Result<bool, StoreError> {
+        let timeline = self.timeline(sources, monitor, time.start).await?;
+        if timeline.within(time).nth(1).is_some() {
+            return Ok(false);
+        }
         let affecting = time.start..time.end + MAX_LEAD_IN;
-        let known = self.read(store, monitor, time.start).await?;
+        let known = self.read(&sources.store, monitor, time.start).await?;
         Ok(!known
             .iter()
             .any(|transition| affecting.contains(&transition.at)))
     }
 
-    /// Returns what the monitor's verdict meant for a probe.
+    /// Returns what the state of the monitor, which is in `shard`, meant for a probe.
     pub(super) async fn of(
         &mut self,
-        store: &DynStore,
+        sources: &Sources,
         monitor: &str,
+        shard: u16,
         current: &Summary,
         origin: Origin<'_>,
     ) -> Result<Period, StoreError> {
         // These verdicts need no details, so a mass outage does not cause a read for each monitor.
-        if current.since <= origin.at {
+        let at = origin.at;
+        if current.since <= at && !sources.record.may_differ_from_verdict(monitor, shard, at) {
             if current.verdict == Verdict::Up {
                 return Ok(Period::Normal);
             } else if current.verdict == Verdict::Outage {
                 return Ok(Period::PagedOutage);
             }
         }
-        let known = self.read(store, monitor, origin.at).await?;
-        Ok(period(known, current.since, origin))
+
+        let known = self.read(&sources.store, monitor, at).await?;
+        let by_verdict = period(known, current.since, origin);
+        let timeline = self.timeline(sources, monitor, at).await?;
+        let exclusion = |at: Ms| timeline.at(at).and_then(Span::exclusion);
+        let filled = timeline
+            .at(at)
+            .filter(|span| span.source == Source::LateResults);
+        let is_regional = |span: &Span| {
+            span.failing_regions()
+                .any(|name| *name == origin.witness.region)
+        };
+        Ok(match (exclusion(at), by_verdict) {
+            (Some(Exclusion::Maintenance), _) => Period::Maintenance,
+            (Some(Exclusion::FalseAlarm), _) => Period::FalseAlarm,
+            _ if exclusion(at + DATING_ERROR) == Some(Exclusion::FalseAlarm) => Period::FalseAlarm,
+            _ if filled.is_some_and(is_regional) => Period::Regional,
+            (None, Period::Maintenance) => Period::Normal,
+            (None, Period::Regional) if filled.is_some() => Period::Normal,
+            (None, period) => period,
+        })
+    }
+
+    /// Returns a timeline that is valid from `at` on.
+    async fn timeline(
+        &mut self,
+        sources: &Sources,
+        monitor: &str,
+        at: Ms,
+    ) -> Result<&Timeline, StoreError> {
+        let (valid_from, timeline) = self
+            .timelines
+            .entry(monitor.to_owned())
+            .or_insert_with(|| (Ms::MAX, Timeline::default()));
+        if at < *valid_from {
+            let (id, from) = (
+                monitor.parse().map_err(StoreError::permanent)?,
+                at - at % DAY,
+            );
+            *timeline = sources
+                .record
+                .timeline(&id, &(from..Ms::MAX), Audience::Unrestricted)
+                .await?;
+            *valid_from = from;
+        }
+        Ok(timeline)
     }
 
     /// Returns a monitor's transitions, newest first, back to at least the one that applied `at`.

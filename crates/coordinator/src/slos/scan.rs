@@ -80,11 +80,12 @@ pub(super) async fn scan(
             votes,
             monitors,
             timestamps: TimestampResolver::new(&sources.store, &*sources.budgets),
+            shard,
             periods: Periods::default(),
             failures: BTreeMap::new(),
             visit: &mut *visit,
         };
-        match scan.read(shard, range).await {
+        match scan.read(range).await {
             Ok(()) => {}
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => tracing::error!(
@@ -104,6 +105,7 @@ struct ShardScan<'a> {
     votes: &'a VoteHistory,
     monitors: &'a Selection,
     timestamps: TimestampResolver<'a>,
+    shard: u16,
     periods: Periods,
     /// Failed probes whose self-test has not been read yet, by agent, spool and sequence number.
     failures: BTreeMap<(String, u64, u64), (Reason, DatedProbe)>,
@@ -111,7 +113,7 @@ struct ShardScan<'a> {
 }
 
 impl ShardScan<'_> {
-    async fn read(&mut self, shard: u16, range: &EvidenceRange) -> Result<(), StoreError> {
+    async fn read(&mut self, range: &EvidenceRange) -> Result<(), StoreError> {
         let store = &self.sources.store;
         // The hour after the range is read only for self-tests.
         for hour in *range.hours.start()..=range.hours.end().saturating_add(1) {
@@ -122,7 +124,9 @@ impl ShardScan<'_> {
                 if is_past_range && (self.failures.is_empty() || beyond >= PAGE_SIZE) {
                     break;
                 }
-                let page = store.lane_evidence(hour, shard, after, PAGE_SIZE).await?;
+                let page = store
+                    .lane_evidence(hour, self.shard, after, PAGE_SIZE)
+                    .await?;
                 let Some(last) = page.last() else { break };
                 after = last.key.position;
                 for batch in &page {
@@ -198,8 +202,10 @@ impl ShardScan<'_> {
             at,
             received_at: from.received_at_ms,
         };
-        let store = &self.sources.store;
-        let period = self.periods.of(store, monitor, &current, origin).await?;
+        let period = self
+            .periods
+            .of(self.sources, monitor, self.shard, &current, origin)
+            .await?;
         // A success from a site that has lost its uplink is no evidence, however late it arrives.
         let host = host_facts(record, at);
         let is_cut_off = host.canaries == Canaries::Failed && outcome.reason().is_none();

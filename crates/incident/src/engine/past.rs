@@ -37,4 +37,10 @@ impl Engine {
         // A present problem of the monitor belongs in another incident.
         self.finalise(id);
     }
+
+    /// Like [`Self::record_past_outage`], but no channel gets a message. The incident is dated at its end.
+    pub fn list_past_outage(&mut self, change: VerdictChange, until: Ms) {
+        self.record_past_outage(change, until, until);
+        self.dirty.headers.insert(self.last_id(), false);
+    }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use verdict::Ms;
 
-use super::{Span, Timeline};
+use super::{Source, Span, Timeline};
 use crate::log::{Entry, Measurement};
 use crate::{Annotations, Correction, MINUTE, Service, Share};
 
@@ -23,12 +23,13 @@ fn united(periods: impl IntoIterator<Item = Range<Ms>>) -> Vec<Range<Ms>> {
 }
 
 impl Span {
-    fn set_maintenance(&mut self) {
+    fn set_maintenance(&mut self, source: Source) {
         if !self.announced().is_some_and(Service::is_serving) {
             self.declared = Service::Maintenance;
         }
         self.service = Service::Maintenance;
         self.loss = Share::NONE;
+        self.source = source;
     }
 }
 
@@ -90,8 +91,11 @@ impl Timeline {
     pub(super) fn add_late_outages(&mut self, periods: &[Range<Ms>]) {
         let periods = united(periods.iter().cloned());
         self.apply(periods.iter(), |_, span| {
-            if !matches!(span.service, Service::Unmonitored | Service::Maintenance) {
-                span.set(Service::Down);
+            if !matches!(
+                span.service,
+                Service::Unmonitored | Service::Maintenance | Service::Down
+            ) {
+                span.set(Service::Down, Source::LateResults);
             }
         });
         for period in periods {
@@ -114,7 +118,7 @@ impl Timeline {
             }
             let measurement = &measurements[index];
             if let Some(service) = measurement.fill {
-                span.set(service);
+                span.set(service, Source::LateResults);
                 span.at = span.from;
                 span.began = None;
             }
@@ -129,7 +133,7 @@ impl Timeline {
     pub(super) fn add_planned_maintenance(&mut self, periods: &[Range<Ms>]) {
         self.apply(united(periods.iter().cloned()).iter(), |_, span| {
             if span.is_in_gap {
-                span.set_maintenance();
+                span.set_maintenance(Source::Plan);
             }
         });
     }
@@ -141,11 +145,10 @@ impl Timeline {
         for (correction, period) in &annotations.corrections {
             self.apply(std::iter::once(period), |_, span| match correction {
                 Correction::Maintenance if span.service == Service::Unmonitored => {}
-                Correction::Maintenance => span.set_maintenance(),
+                Correction::Maintenance => span.set_maintenance(Source::Correction),
                 Correction::Outage => {
-                    span.set(Service::Down);
+                    span.set(Service::Down, Source::Correction);
                     span.loss = Share::NONE;
-                    span.is_false_alarm = false;
                 }
             });
         }
@@ -183,7 +186,7 @@ impl Timeline {
                         span.service = Service::Unseen;
                     }
                     span.loss = Share::NONE;
-                    span.is_false_alarm = true;
+                    span.source = Source::FalseAlarm;
                 }
             }
             first = after;

@@ -1,9 +1,11 @@
 //! Recognises results that come from a backlog, and the transitions that report them.
 
+use std::ops::Range;
+
 use model::verdict::Verdict;
 
-use super::Transition;
-use crate::labels::VerdictCause;
+use super::{Evidence, Said, Transition};
+use crate::labels::{RuleId, VerdictCause};
 use crate::types::SPAN;
 use crate::{Ms, Seen};
 
@@ -17,6 +19,40 @@ const MAX_DELAY: Ms = SPAN;
 pub fn is_past_outage(transition: &Transition) -> bool {
     transition.verdict == Verdict::Up
         && VerdictCause::of(transition.reason.as_deref()) == Some(VerdictCause::PastOutage)
+}
+
+/// Returns the transition that reports such an outage, without the numbers of agents. `failing` has each
+/// agent's last failure. Returns `None` if it is empty.
+#[must_use]
+pub fn past_outage(failing: Vec<Said>, period: Range<Ms>, now: Ms) -> Option<Transition> {
+    let (step, reason) = failing
+        .first()
+        .and_then(|said| said.step.zip(said.reason))?;
+    let last = failing.iter().map(|said| said.began).max()?;
+    let lasted = match period.end.saturating_sub(period.start) / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds => format!("{} minutes", seconds / 60),
+    };
+    Some(Transition {
+        at: now,
+        since: period.end,
+        previous: Verdict::Up,
+        verdict: Verdict::Up,
+        scope: None,
+        reason: Some(VerdictCause::PastOutage.label().to_owned()),
+        flags: Vec::new(),
+        why: format!(
+            "The target failed for about {lasted} ({reason} during {step}) and has recovered. \
+             The coordinator received these results only afterwards"
+        ),
+        page: false,
+        evidence: Evidence {
+            rule: RuleId::Up.label().to_owned(),
+            failing,
+            span_ms: last.saturating_sub(period.start),
+            ..Evidence::default()
+        },
+    })
 }
 
 /// Returns whether a result comes from a backlog.

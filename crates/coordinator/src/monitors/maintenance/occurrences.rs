@@ -49,6 +49,20 @@ impl MonitorMaintenance {
 }
 
 impl MaintenanceSchedule {
+    /// Returns whether maintenance that is still defined covers all of a period.
+    pub(crate) fn covers(&self, monitor: &MonitorId, period: &Range<Ms>) -> bool {
+        let time = |at: Ms| api_types::Time::from_unix_ms(at).0;
+        self.lock().monitors.get(monitor).is_some_and(|known| {
+            let found = known
+                .occurrences(time(period.start), time(period.end))
+                .periods;
+            let end = found.iter().try_fold(period.start, |at, next| {
+                (next.start <= at).then_some(next.end)
+            });
+            end.is_some_and(|end| end >= period.end && !found.is_empty())
+        })
+    }
+
     /// Makes each check report its occurrences. The first goes back to `stopped_at`.
     pub(crate) fn report_occurrences(&self, stopped_at: Ms) {
         self.lock().reports = Some(Reports {

@@ -8,12 +8,11 @@ use model::verdict::Verdict;
 use model::{Outcome, Reason, Step};
 
 use crate::excuse::{Examination, HostFacts};
-use crate::labels::{RuleId, VerdictCause};
 use crate::stages::evidence::classify;
 use crate::stages::view::View;
 use crate::transition::Said;
-use crate::transition::lateness::{is_late, is_past_outage};
-use crate::{Evidence, Ms, Seen, Transition};
+use crate::transition::lateness::{is_late, is_past_outage, past_outage};
+use crate::{Ms, Seen, Transition};
 
 /// How long a late failure postpones the evaluation.
 const BACKLOG_WAIT: Ms = 2000;
@@ -257,43 +256,22 @@ impl Late {
             return None;
         }
         let first = failing.iter().map(|run| run.began.0).min()?;
-        let last = failing.iter().map(|run| run.began.1).max();
-        let span = view.span_of(failing.iter().map(|run| run.error));
-        let last = last.filter(|last| *last >= first + span)?;
+        let last = failing.iter().map(|run| run.began.1).max()?;
+        if last < first + view.span_of(failing.iter().map(|run| run.error)) {
+            return None;
+        }
         let ended = failing.iter().filter_map(|run| run.ended).min()?;
-        let (step, reason) = failing.first()?.error;
         let said = failing.iter().filter_map(|run| {
             let witness = &view.panel.witnesses()[index(run)?];
             let error = Some(run.error);
             Some(Said::new(witness, error, run.began.1, run.failures))
         });
-        let lasted = match (ended - first) / 1000 {
-            seconds @ ..120 => format!("{seconds} s"),
-            seconds => format!("{} minutes", seconds / 60),
-        };
-        Some(Transition {
-            at: view.now,
-            since: ended,
-            previous: view.current.verdict,
-            verdict: Verdict::Up,
-            scope: None,
-            reason: Some(VerdictCause::PastOutage.label().to_owned()),
-            flags: Vec::new(),
-            why: format!(
-                "The target failed for about {lasted} ({reason} during {step}) and has recovered. \
-                 The coordinator received these results only afterwards"
-            ),
-            page: false,
-            evidence: Evidence {
-                rule: RuleId::Up.label().to_owned(),
-                quorum: view.quorum(),
-                independent: view.panel.independent_in(view.panel.agents()),
-                independent_failing: count,
-                failing: said.collect(),
-                span_ms: last - first,
-                ttl_ms: view.policy.ttl(),
-                ..Evidence::default()
-            },
-        })
+        let mut transition = past_outage(said.collect(), first..ended, view.now)?;
+        transition.previous = view.current.verdict;
+        transition.evidence.quorum = view.quorum();
+        transition.evidence.independent = view.panel.independent_in(view.panel.agents());
+        transition.evidence.independent_failing = count;
+        transition.evidence.ttl_ms = view.policy.ttl();
+        Some(transition)
     }
 }
