@@ -8,6 +8,7 @@ mod apply;
 mod basics;
 mod changes;
 mod contract;
+mod corrections;
 mod deploys;
 mod enrolment;
 mod evidence;

@@ -13,6 +13,7 @@ fn operations() -> impl Iterator<Item = (String, String, &'static Value)> {
         let path = path
             .replace("{id}", "nobody")
             .replace("{number}", "1")
+            .replace("{monitor}", "nobody")
             .replace("{fingerprint}", "none");
         let methods = methods.as_object().unwrap().iter();
         methods.map(move |(method, operation)| (method.to_uppercase(), path.clone(), operation))
@@ -121,7 +122,7 @@ async fn malformed_bodies_get_problem_documents() {
             );
         }
     }
-    assert_eq!(operations_with_body, 38);
+    assert_eq!(operations_with_body, 39);
     coordinator.stop().await;
 }
 
@@ -133,6 +134,7 @@ async fn unknown_methods_and_paths_get_problem_documents() {
         let path = path
             .replace("{id}", "nobody")
             .replace("{number}", "1")
+            .replace("{monitor}", "nobody")
             .replace("{fingerprint}", "none");
         for method in ["PATCH", "OPTIONS", "TRACE", "BREW"] {
             let response = send(coordinator.bound.http, key, method, &path, "").await;

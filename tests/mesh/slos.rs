@@ -1,7 +1,7 @@
 //! SLO figures, reports and alerts in a mesh.
 
 mod estimates;
-mod history;
+pub(crate) mod history;
 mod recount;
 mod regional;
 

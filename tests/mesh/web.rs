@@ -6,6 +6,7 @@ mod calls;
 mod cold_start;
 mod content;
 mod contract;
+mod corrections;
 mod deploys;
 mod forms;
 mod ignored;
@@ -33,8 +34,9 @@ use support::mesh::Coordinator;
 use support::wait;
 
 /// The pages that exist on every coordinator.
-const LISTS: [&str; 8] = [
+const LISTS: [&str; 9] = [
     "/ui",
+    "/ui/corrections",
     "/ui/report",
     "/ui/maintenance",
     "/ui/add",
@@ -44,10 +46,11 @@ const LISTS: [&str; 8] = [
     "/ui/mesh",
 ];
 /// The pages of what the first call of [`add_records`] creates for the monitor `docs`.
-const RECORDS: [&str; 15] = [
+const RECORDS: [&str; 16] = [
     "/ui/monitors/docs",
     "/ui/monitors/docs/past",
     "/ui/report?monitor=docs",
+    "/ui/report?month=2020-01&from=2020-02-03&to=2020-02-03&time_zone=Europe/Berlin",
     "/ui/monitors/docs?tab=tools",
     "/ui/monitors/docs?tab=details",
     "/ui/monitors/docs?range=24h",
@@ -62,7 +65,10 @@ const RECORDS: [&str; 15] = [
     "/ui/slos/docs/report.csv",
 ];
 /// The actions of all forms that need a scope.
-const FORMS: [&str; 42] = [
+const FORMS: [&str; 45] = [
+    "/ui/corrections/new",
+    "/ui/corrections/1/withdraw",
+    "/ui/status-pages/main/former-monitors",
     "/ui/monitors/docs/ignore?kind=ipv6",
     "/ui/monitors/docs/clone",
     "/ui/incidents/new",

@@ -3,6 +3,7 @@
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use crate::failures::FalseAlarm;
 use crate::gate_detail::GateFindings;
 use crate::phases::RegionPhases;
 
@@ -70,8 +71,17 @@ impl AddedField {
         description: "The versions that answered, the baseline's release and the latency. Absent \
             while nothing is known, and in webhooks and the responses of hooks.",
     };
+    /// The mark of a false alarm in a list of incidents.
+    pub const FALSE_ALARM: Self = Self {
+        schemas: &["Incident"],
+        name: "false_alarm",
+        value: SchemaGenerator::subschema_for::<FalseAlarm>,
+        is_required: false,
+        description: "Present in a list if the incident is marked as a false alarm.",
+    };
     /// All added fields.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
+        Self::FALSE_ALARM,
         Self::PLACE,
         Self::P90,
         Self::P95,

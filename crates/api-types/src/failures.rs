@@ -59,7 +59,7 @@ pub struct HiddenDeliveries {
     pub delivered_at: Option<Time>,
 }
 
-/// A mark that removes an ended incident and its downtime from status pages.
+/// A mark that removes an ended incident and its downtime from status pages, reports and SLOs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct FalseAlarm {

@@ -29,9 +29,11 @@ mod changes;
 mod check_ids;
 mod closure;
 pub mod contract;
+mod corrections;
 mod course;
 pub mod credential;
 mod csv;
+mod date_or_time;
 mod delay;
 pub mod deliveries;
 mod dependents;
@@ -101,8 +103,12 @@ pub mod internal {
         ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
         is_ended_by_edit, recovered_at,
     };
+    pub use crate::corrections::{
+        DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection,
+    };
     pub use crate::course::course;
     pub use crate::csv::csv_text;
+    pub use crate::date_or_time::DateOrTime;
     pub use crate::delay::{Delay, added_delay, main_delay};
     pub use crate::dependents::Dependents;
     pub use crate::gate_detail::{
@@ -113,11 +119,12 @@ pub mod internal {
     pub use crate::legacy::{
         EDIT_NOTE, UNWATCHED, facts_in, has_edit_note, unwatched_in, weakness_cause_in,
     };
-    pub use crate::local_time::{local_time, time_zone};
+    pub use crate::local_time::{local_end, local_time, time_zone};
     pub use crate::names::{numbered, short_name};
     pub use crate::notes::{NOTE_REVISION, with_note_numbers};
     pub use crate::observed::{
-        ObservedHistory, ObservedPage, is_partly_observed, observed_percent, observed_words,
+        ObservedHistory, ObservedPage, RetainedEvidence, is_partly_observed, observed_percent,
+        observed_words,
     };
     pub use crate::past_status::{
         AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
@@ -138,7 +145,8 @@ pub mod internal {
     pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
     pub use crate::trial::MonitorTrial;
     pub use crate::uptime_report::{
-        Availability, MonitorReport, Outage, RegionLatency, ReportLatency, UptimeReport,
+        Availability, MonitorReport, Outage, RegionLatency, ReportCorrection, ReportCorrectionKind,
+        ReportLatency, UptimeReport,
     };
     pub use crate::witness_errors::differing_errors;
 }

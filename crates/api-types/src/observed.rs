@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::Time;
+use crate::evidence::EvidencePage;
 use crate::history::History;
 use crate::status_pages::StatusPageStatus;
 
@@ -45,6 +47,18 @@ pub struct ObservedHistory {
     pub hint: Option<String>,
 }
 
+/// One page of probe results.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvidencePage")]
+pub struct RetainedEvidence {
+    /// The results.
+    #[serde(flatten)]
+    pub page: EvidencePage,
+    /// The results before this time have expired. Absent unless `from` is earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_before: Option<Time>,
+}
+
 /// What a status page currently shows.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StatusPageStatus")]
@@ -55,4 +69,7 @@ pub struct ObservedPage {
     /// For each component's ID, the share of the page's days in which its state is known, in percent.
     #[serde(default)]
     pub observed_percent: BTreeMap<String, f64>,
+    /// The monitors that have left a component, which still shows their history. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_monitors: Vec<String>,
 }

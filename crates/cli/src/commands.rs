@@ -8,6 +8,7 @@ pub(crate) mod backup;
 pub(crate) mod channel;
 pub(crate) mod checks;
 pub(crate) mod contract;
+pub(crate) mod correction;
 pub(crate) mod delete;
 pub(crate) mod deploy;
 pub(crate) mod doctor;

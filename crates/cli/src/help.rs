@@ -32,7 +32,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     ("Diagnostic", &["doctor", "trace", "healthcheck", "checks"]),
-    ("Other", &["completion", "man", "schema", "delete"]),
+    (
+        "Other",
+        &["correction", "completion", "man", "schema", "delete"],
+    ),
 ];
 
 /// To fit one screen, `-h` describes only this many groups, and names the remaining commands.

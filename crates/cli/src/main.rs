@@ -99,6 +99,9 @@ enum Command {
     History(history::HistoryArgs),
     /// Show uptime, outages and latency for a month
     Report(report::ReportArgs),
+    /// List or withdraw corrections of the past
+    #[command(alias = "corrections")]
+    Correction(Box<commands::correction::CorrectionArgs>),
     /// Export all definitions, or the history of one monitor
     Export(export::ExportArgs),
     /// Show, compare or approve a monitored server's tool list
@@ -274,6 +277,7 @@ fn run(command: Command, runtime: &tokio::runtime::Runtime) -> ExitCode {
             Err(error) => fail(error.exit_code(), &error.to_string()),
         },
         Command::Incident(args) => exit_with(runtime.block_on(commands::incident::run(*args))),
+        Command::Correction(args) => exit_with(runtime.block_on(commands::correction::run(*args))),
         Command::Channel(args) => exit_with(runtime.block_on(commands::channel::run(*args))),
         Command::Route(args) => exit_with(runtime.block_on(commands::route::run(*args))),
         Command::Slo(args) => exit_with(runtime.block_on(commands::slo::run(*args))),

@@ -13,6 +13,7 @@ mod confinement;
 mod connection;
 mod contract;
 mod convert;
+mod corrections;
 mod credential;
 mod deliveries;
 mod deploys;

@@ -106,7 +106,7 @@ impl DeploysPage<'_> {
 
 /// `GET /ui/deploys/{id}`.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(path = "deploy.html")]
+#[template(ext = "html", source = "{{ crate::released::deploy(self)|safe }}")]
 pub struct DeployPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -118,7 +118,29 @@ pub struct DeployPage<'a> {
     pub incidents: &'a [Incident],
 }
 
-impl DeployPage<'_> {
+/// A [`DeployPage`] that marks false alarms.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "deploy.html")]
+pub struct DeployView<'a> {
+    /// The rest of the page.
+    pub page: DeployPage<'a>,
+    /// The IDs of the incidents that are false alarms.
+    pub false_alarms: &'a [u64],
+}
+
+impl<'a> std::ops::Deref for DeployView<'a> {
+    type Target = DeployPage<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.page
+    }
+}
+
+impl DeployView<'_> {
+    fn is_false_alarm(&self, incident: &Incident) -> bool {
+        self.false_alarms.contains(&incident.id)
+    }
+
     fn own_gates(&self) -> Vec<&Gate> {
         gates_of(self.gates, &self.detail.deploy)
     }

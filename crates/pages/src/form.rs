@@ -199,7 +199,7 @@ impl FormPage<'_> {
         match &*self.form.parent.0 {
             "/ui/mesh" => "mesh",
             "/ui/alerts" => "alerts",
-            "/ui/maintenance" => "maintenance",
+            "/ui/maintenance" | "/ui/corrections" => "maintenance",
             "/ui/status-pages" => "status-pages",
             "/ui/keys" => "access",
             "/ui/slos" => "slos",

@@ -42,6 +42,7 @@ pub mod internal {
     pub use crate::access::{AuditPage, KeysPage};
     pub use crate::ack::AckPage;
     pub use crate::charts::{Percentile, RegionHistory, RoundTripHistory, RoundTripPoint};
+    pub use crate::deploys::DeployView;
     pub use crate::form::{Field, FormContent, FormPage, Input, Item, Section};
     pub use crate::gate::GateView;
     pub use crate::incidents::{IncidentFilters, IncidentView, IncidentsView, Surroundings};

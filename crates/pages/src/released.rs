@@ -10,11 +10,12 @@ use askama::Template as _;
 use model::internal::read_summary;
 
 use crate::internal::{
-    GateView, IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView, MonitorView,
-    OverviewRow, OverviewView, Percentile, Period, SloView, ToolLists,
+    DeployView, GateView, IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView,
+    MonitorView, OverviewRow, OverviewView, Percentile, Period, SloView, ToolLists,
 };
 use crate::{
-    GatePage, IncidentPage, IncidentsPage, LoginPage, MeshPage, MonitorPage, OverviewPage, SloPage,
+    DeployPage, GatePage, IncidentPage, IncidentsPage, LoginPage, MeshPage, MonitorPage,
+    OverviewPage, SloPage,
 };
 
 /// Reads a released status as the response of an older coordinator, which lacks the same fields.
@@ -125,6 +126,13 @@ pub(crate) fn incidents<'a>(page: &IncidentsPage<'a>) -> IncidentsView<'a> {
         false_alarms: &[],
         closings: const { &BTreeMap::new() },
         filters: IncidentFilters::default(),
+    }
+}
+
+pub(crate) const fn deploy<'a>(page: &DeployPage<'a>) -> DeployView<'a> {
+    DeployView {
+        page: *page,
+        false_alarms: &[],
     }
 }
 

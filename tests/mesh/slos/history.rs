@@ -17,7 +17,7 @@ const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// Stores a failed probe from each of two independent agents.
-pub(super) async fn store_failures(store: &MemoryStore, monitor: &str, at: u64, reason: Reason) {
+pub(crate) async fn store_failures(store: &MemoryStore, monitor: &str, at: u64, reason: Reason) {
     let lane = monitor.parse::<model::MonitorId>().unwrap().lane();
     let fence = store.take_shard(lane).await.unwrap();
     let mut outcome = v1::ProbeOutcome {

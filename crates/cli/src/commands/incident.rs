@@ -1,5 +1,6 @@
 //! `parallax incident`: lists incidents, responds to them, and runs drills.
 
+mod create;
 mod drill;
 mod failures;
 mod pages;
@@ -8,7 +9,7 @@ mod render;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{
     Incident, IncidentAction, IncidentKind, IncidentResolution, IncidentSeverity, IncidentState,
-    NewIncident, NewNote,
+    NewNote,
 };
 use api_types::status_pages::ChangedIncident;
 use clap::{Args, Subcommand};
@@ -39,7 +40,9 @@ enum Command {
     /// Show an incident with its evidence, deliveries and timeline
     Show(Target),
     /// Open an incident for a problem that no monitor detects. It stays open until it is resolved
-    Create(Create),
+    ///
+    /// With --past, it declares an outage that has ended. `parallax correction` lists and withdraws those.
+    Create(create::Create),
     /// Send a harmless alert, marked DRILL, to check that a real one would arrive
     ///
     /// It follows the routes, so it can wake the person on call. Exits with 1 if a channel that
@@ -63,7 +66,7 @@ enum Command {
     Withdraw(PublicNote),
     /// Resolve an incident. If its problem continues, it alerts again after 5 minutes or the snooze
     Resolve(Resolve),
-    /// Mark an ended incident as a false alarm, which removes it and its downtime from status pages
+    /// Mark an ended incident as a false alarm, which removes its downtime from status pages, reports and SLOs
     #[command(visible_alias = "retract")]
     FalseAlarm {
         #[command(flatten)]
@@ -124,22 +127,6 @@ struct Target {
     /// Number of the incident
     #[arg(value_parser = id)]
     id: u64,
-    #[command(flatten)]
-    client: Client,
-}
-
-#[derive(Debug, Args)]
-struct Create {
-    /// Names of the affected monitors, by which the incident is routed
-    monitors: Vec<String>,
-    /// One line that describes the problem
-    #[arg(long)]
-    title: String,
-    /// Severity: warning or critical
-    #[arg(long, default_value = "critical")]
-    severity: IncidentSeverity,
-    #[command(flatten)]
-    note: OptionalNote,
     #[command(flatten)]
     client: Client,
 }
@@ -216,7 +203,7 @@ pub(crate) async fn run(args: IncidentArgs) -> Result<u8, Error> {
             let describe = |it: &IncidentDetail| render::incident(it, now);
             client.print(&request, describe).await?;
         }
-        Command::Create(args) => create(args).await?,
+        Command::Create(args) => create::run(args).await?,
         Command::Drill(args) => return drill::run(args).await,
         Command::Ack(args) => acknowledge(args).await?,
         Command::Resolve(args) => resolve(args).await?,
@@ -327,24 +314,9 @@ async fn resolve(args: Resolve) -> Result<(), Error> {
     Ok(())
 }
 
-async fn create(args: Create) -> Result<(), Error> {
-    let request = Request::post(PATH).json(&NewIncident {
-        title: Some(args.title),
-        monitors: args.monitors,
-        severity: Some(args.severity),
-        note: args.note.note,
-        public: args.note.public,
-        ..NewIncident::default()
-    });
-    let done = |Incident { id, .. }: &Incident| {
-        format!("Incident {id} is open. End it with `parallax incident resolve {id}`.\n")
-    };
-    args.client.print(&request, done).await
-}
-
 async fn list(args: List) -> Result<(), Error> {
     let now = telemetry::clock::wall();
-    let time = |time: TimeArg| time.resolve(now).to_string();
+    let (from, to) = TimeArg::period(args.from, args.to, now, &jiff::tz::TimeZone::UTC);
     let words = |joined: String| Some(joined).filter(|joined| !joined.is_empty());
     let params = [
         ("monitor", args.monitor),
@@ -355,8 +327,8 @@ async fn list(args: List) -> Result<(), Error> {
             "severity",
             args.severity.map(|severity| severity.to_string()),
         ),
-        ("from", args.from.map(time)),
-        ("to", args.to.map(time)),
+        ("from", from.map(|time| time.to_string())),
+        ("to", to.map(|time| time.to_string())),
     ];
     let params = params.into_iter();
     let params: Vec<_> = params
@@ -364,7 +336,10 @@ async fn list(args: List) -> Result<(), Error> {
         .collect();
     let Client { output, api } = args.client;
     let (list, json) = pages::read(&api, &params, args.after, args.limit.into()).await?;
-    output.print(&json, &render::list(&list))?;
+    let listed = json["incidents"].as_array().into_iter().flatten();
+    let marked = listed.filter(|incident| incident["false_alarm"].is_object());
+    let false_alarms = Vec::from_iter(marked.filter_map(|incident| incident["id"].as_u64()));
+    output.print(&json, &render::list(&list, &false_alarms))?;
     let hint = "no incident matches; `parallax incident drill MONITOR` tests your alerting";
     output.explain_empty(list.incidents.is_empty(), hint);
     if let Some(after) = list.next_after.filter(|_| !output.is_json()) {

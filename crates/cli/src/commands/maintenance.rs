@@ -1,6 +1,6 @@
 //! `parallax maintenance`: suppresses the alerts of monitors during work on their targets.
 
-use api_types::internal::{local_time, time_zone};
+use api_types::internal::{local_end, local_time, time_zone};
 use api_types::maintenance::{
     MaintenanceList, MaintenancePeriod, MaintenanceRequest, StartedMaintenance,
 };
@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use model::Period;
 use serde_json::{Value, json};
 
+use super::correction;
 use crate::api::monitors::{self, Filter};
 use crate::api::{Error, Options, Request, monitor_path, segment, with_query};
 use crate::data_format::DataFormat;
@@ -45,6 +46,10 @@ pub(crate) struct MaintenanceArgs {
     /// Replace the maintenance with this ID. Its times and texts are not carried over
     #[arg(long, value_name = "ID")]
     replace: Option<String>,
+    /// Correct the past: declare maintenance that has ended, at most 400 days ago. Needs --from and
+    /// --reason. With `list` or --cancel, it lists or withdraws corrections
+    #[arg(long, conflicts_with_all = ["end", "repeat", "replace", "public"])]
+    past: bool,
     /// End the active maintenance of the monitors now
     #[arg(long)]
     end: bool,
@@ -80,12 +85,19 @@ fn usage(problem: &str) -> u8 {
 
 /// Runs the command and returns its exit status.
 pub(crate) async fn maintenance(mut args: MaintenanceArgs) -> Result<u8, Error> {
-    for (flag, time) in [("--from", &mut args.from), ("--until", &mut args.until)] {
-        let typed = time.as_deref().map(input::text::trim);
-        match typed
-            .map(|it| local_time(it, args.time_zone.as_ref()))
-            .transpose()
-        {
+    if args.past {
+        return correct(&args).await;
+    }
+    let zone = args.time_zone.as_ref();
+    let typed_from = args.from.as_deref().map(input::text::trim);
+    let typed_until = args.until.as_deref().map(input::text::trim);
+    let from = typed_from.map(|text| local_time(text, zone));
+    let until = typed_until.map(|text| local_end(text, typed_from, zone));
+    for (flag, time, parsed) in [
+        ("--from", &mut args.from, from),
+        ("--until", &mut args.until, until),
+    ] {
+        match parsed.transpose() {
             Ok(exact) => *time = exact.map(|it| it.to_string()),
             Err(problem) => {
                 return Ok(usage(&format!(
@@ -127,6 +139,28 @@ pub(crate) async fn maintenance(mut args: MaintenanceArgs) -> Result<u8, Error> 
                 "pass --for or --until to declare maintenance, --end to end it, or --cancel ID; `parallax maintenance list` shows it",
             ));
         }
+    }
+    Ok(exit::HEALTHY)
+}
+
+/// Declares, lists or withdraws a correction of the past.
+async fn correct(args: &MaintenanceArgs) -> Result<u8, Error> {
+    let (api, output) = (&args.api, args.output);
+    match (&args.cancel, &args.from, &args.reason, &args.monitors[..]) {
+        (Some(id), ..) => correction::withdraw(api, output, id).await?,
+        (_, Some(from), Some(reason), monitors) => {
+            let request = json!({
+                "kind": "maintenance", "reason": reason,
+                "monitors": monitors, "labels": Value::from_iter(args.label.clone()),
+                "from": from, "until": args.until, "for": args.duration,
+                "time_zone": args.time_zone.as_ref().and_then(TimeZone::iana_name),
+            });
+            correction::declare(api, output, &request).await?;
+        }
+        (_, None, None, [word]) if word == "list" || word == "ls" => {
+            correction::list(api, output, None).await?;
+        }
+        _ => return Ok(usage("--past needs --from, --reason, and --for or --until")),
     }
     Ok(exit::HEALTHY)
 }

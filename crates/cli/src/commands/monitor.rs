@@ -3,6 +3,7 @@
 mod add;
 pub(super) mod bulk;
 mod edit;
+mod erase;
 pub(super) mod export;
 mod list;
 mod login;
@@ -47,8 +48,10 @@ enum Command {
     Resume(PauseArgs),
     /// Plan, list or end maintenance, like `parallax maintenance`
     Maintenance(maintenance::MaintenanceArgs),
-    /// Delete monitors and their verdicts
+    /// Delete monitors. Reports keep their past for 400 days, unless you erase it
     Delete(delete::DeleteArgs),
+    /// Erase the log of a deleted monitor, which reports and status pages read. Needs the admin scope
+    Erase(erase::EraseArgs),
     /// Write monitors as a file for `apply`, with placeholders for their secrets
     Export(export::ExportArgs),
 }
@@ -149,6 +152,7 @@ pub(crate) async fn run(args: MonitorArgs) -> Result<u8, Error> {
         Command::Pause(args) => set_paused(&args, "/pause", "paused").await,
         Command::Resume(args) => set_paused(&args, "/resume", "resumed").await,
         Command::Delete(args) => delete::delete(args).await,
+        Command::Erase(args) => erase::erase(&args).await,
         Command::Maintenance(args) => return Ok(maintenance::maintenance(args).await?),
         Command::Export(args) => export::export(&args).await,
     }?;

@@ -10,8 +10,9 @@ use resource::Kind;
 use serde_json::Value;
 
 use super::resource::{DeleteArgs, ListArgs, ShowArgs};
-use crate::api::{Error, Request, segment};
-use crate::table::{optional, plural, prose, table, text};
+use crate::api::{Error, Options, Request, segment};
+use crate::data_format::DataFormat;
+use crate::table::{join, optional, plural, prose, table, text};
 use crate::{exit, style};
 
 /// Arguments of `parallax page`.
@@ -33,9 +34,26 @@ enum Command {
     Show(ShowArgs),
     /// Change it in your editor, or with --set
     Edit(super::resource_edit::EditArgs),
+    /// Remove the history of a monitor that was on a page by mistake
+    ///
+    /// A component keeps the outages and notes of a monitor that has left it. First remove the
+    /// monitor with `parallax page edit`. Reports, SLOs and other pages do not change.
+    RemoveHistory(RemoveHistoryArgs),
     /// Delete status pages
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
+}
+
+#[derive(Debug, Args)]
+struct RemoveHistoryArgs {
+    /// Name of the page
+    name: String,
+    /// Name of the former monitor, as `show` lists it
+    monitor: String,
+    #[command(flatten)]
+    output: DataFormat,
+    #[command(flatten)]
+    api: Options,
 }
 
 /// Runs the command and returns its exit status.
@@ -45,13 +63,51 @@ pub(crate) async fn run(args: PageArgs) -> Result<u8, Error> {
         Command::Show(args) => show(args).await,
         Command::Add(args) => args.run().await,
         Command::Edit(args) => args.run(Kind::StatusPage).await,
+        Command::RemoveHistory(args) => remove_history(args).await,
         Command::Delete(args) => args.run(Kind::StatusPage).await,
     }
 }
 
+fn page_path(name: &str, suffix: &str) -> String {
+    format!("{}/{}{suffix}", Kind::StatusPage.path(), segment(name))
+}
+
+async fn remove_history(args: RemoveHistoryArgs) -> Result<u8, Error> {
+    let suffix = format!("/former-monitors/{}", segment(&args.monitor));
+    let request = Request::delete(&page_path(&args.name, &suffix));
+    args.api.send(&request).await?;
+    let (name, monitor) = (text(&args.name), text(&args.monitor));
+    let line = format!("{name}: removed the history of {monitor}\n");
+    args.output.print(&Value::Null, &line)?;
+    Ok(exit::HEALTHY)
+}
+
+/// Returns the lines about the monitors that have left a page, if there are any.
+fn former_monitors(page: &ObservedPage) -> Option<String> {
+    let example = match &page.former_monitors[..] {
+        [] => return None,
+        [only] => text(only),
+        _ => "MONITOR".to_owned(),
+    };
+    Some(format!(
+        "The page keeps the history of its former monitors: {}\n\
+         If one was there by mistake, run `parallax page remove-history {} {example}`.\n",
+        join(&page.former_monitors, ", "),
+        text(&page.status.name)
+    ))
+}
+
+/// Prints the former monitors of a page that was edited. A failure is ignored, because the edit is saved.
+pub(super) async fn mention_former_monitors(api: &Options, name: &str) {
+    let page = api.call(&Request::get(&page_path(name, "/status"))).await;
+    if let Some(lines) = page.ok().as_ref().and_then(former_monitors) {
+        style::eprint(&lines);
+    }
+}
+
 async fn show(args: ShowArgs) -> Result<u8, Error> {
-    let path = format!("{}/{}/status", Kind::StatusPage.path(), segment(&args.name));
-    let response = args.api.send(&Request::get(&path)).await?;
+    let request = Request::get(&page_path(&args.name, "/status"));
+    let response = args.api.send(&request).await?;
     let (page, raw): (ObservedPage, Value) = (response.parse()?, response.parse()?);
     args.output.print(&raw, &render(&page))?;
     for warning in page
@@ -96,5 +152,10 @@ fn render(page: &ObservedPage) -> String {
             ),
         ]
     }));
-    format!("{heading}\n\n{}", table(&rows))
+    let former = former_monitors(page).map(|lines| format!("\n{lines}"));
+    format!(
+        "{heading}\n\n{}{}",
+        table(&rows),
+        former.unwrap_or_default()
+    )
 }

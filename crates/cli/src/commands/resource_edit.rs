@@ -191,6 +191,8 @@ impl EditArgs {
             style::eprint("dry run: nothing was changed\n");
         } else if kind == Kind::Route {
             super::channel::warn_if_unused(&self.api).await;
+        } else if kind == Kind::StatusPage && !self.output.is_json() {
+            super::page::mention_former_monitors(&self.api, &self.name).await;
         }
         Ok(())
     }

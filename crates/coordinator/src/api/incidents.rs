@@ -7,7 +7,7 @@ use api_types::failures::{IncidentDetail, NewFalseAlarm};
 use api_types::incidents::{
     Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
-use api_types::internal::set_incident_place;
+use api_types::internal::{AddedField, set_incident_place};
 use api_types::status_pages::NoteCorrection;
 use assessment::internal::incident_place;
 use axum::Extension;
@@ -104,10 +104,12 @@ pub(super) async fn list(
         next_after,
     };
 
+    let marks = state.features.incidents.false_alarms().await?;
     let mut body = json!(list);
     for (index, incident) in list.incidents.iter().enumerate() {
-        let place = incident_place(incident);
-        set_incident_place(&mut body["incidents"][index], place.as_deref());
+        let listed = &mut body["incidents"][index];
+        set_incident_place(listed, incident_place(incident).as_deref());
+        AddedField::FALSE_ALARM.set(listed, marks.of(incident).map(|mark| json!(mark)));
     }
     Ok(axum::Json(body))
 }
@@ -320,7 +322,7 @@ pub(super) fn number(id: &str) -> Result<u64, Problem> {
 }
 
 fn filter(query: &Query) -> Result<Filter, Problem> {
-    let (from, to) = query.period_ms()?;
+    let (from, to) = query.period_ms(&jiff::tz::TimeZone::UTC)?;
     let monitor = query.get("monitor").map(parse_id).transpose()?;
     Ok(Filter {
         monitors: monitor.map(|monitor| BTreeSet::from([monitor.to_string()])),

@@ -1,6 +1,6 @@
 //! Handlers that plan, list, start and end maintenance.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::maintenance::{
     MaintenanceList, MaintenancePeriod, MaintenancePlan, MaintenanceRequest, StartedMaintenance,
@@ -22,7 +22,7 @@ use crate::access::audit::Target;
 use crate::monitors::maintenance::{explanation, overlaps};
 use crate::state::AppState;
 
-/// Maximum number of monitors in a plan.
+/// Maximum number of monitors in a plan or a correction.
 const MAX_MONITORS: usize = 1000;
 
 /// Starts maintenance now, even if a file manages the monitor.
@@ -69,17 +69,15 @@ pub(super) async fn list(
     Ok(axum::Json(list))
 }
 
-/// Returns the monitors of a plan. Labels are resolved now, so a plan silences only the monitors that
-/// its author is shown.
-fn select(
+/// Returns the monitors of a plan or a correction. Labels are resolved now, so a plan silences only
+/// the monitors that its author is shown.
+pub(super) fn select(
     state: &AppState,
     caller: &Caller,
-    request: &MaintenancePlan,
+    named: &[MonitorId],
+    labels: &BTreeMap<String, String>,
 ) -> Result<BTreeSet<MonitorId>, Problem> {
-    let (mut monitors, labels) = (
-        BTreeSet::from_iter(request.monitors.clone()),
-        &request.labels,
-    );
+    let mut monitors = BTreeSet::from_iter(named.iter().cloned());
     if !labels.is_empty() {
         let all = state
             .monitors
@@ -95,7 +93,7 @@ fn select(
         });
         monitors.extend(matching.filter_map(|it| it.name.parse().ok()));
     }
-    let (pointer, detail) = match (request.monitors.is_empty(), labels.is_empty()) {
+    let (pointer, detail) = match (named.is_empty(), labels.is_empty()) {
         (true, true) => (
             "/monitors",
             "is required; list the monitors, or select them with labels",
@@ -110,7 +108,7 @@ fn select(
         ),
         _ if monitors.len() > MAX_MONITORS => (
             "/monitors",
-            "more than 1,000 monitors are selected; make several plans",
+            "more than 1,000 monitors are selected; select them in several parts",
         ),
         _ => {
             return caller
@@ -126,7 +124,7 @@ pub(super) async fn plan(
     Extension(caller): Extension<Caller>,
     Json(request): Json<MaintenancePlan>,
 ) -> Result<Response, Problem> {
-    let monitors = select(&state, &caller, &request)?;
+    let monitors = select(&state, &caller, &request.monitors, &request.labels)?;
     let old = match &request.replaces {
         Some(id) => Some(find(&state, &caller, id).await?),
         None => None,

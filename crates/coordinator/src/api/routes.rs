@@ -1,6 +1,7 @@
 //! The table of all API operations, from which the router and the OpenAPI document are built.
 
 mod access;
+mod corrections;
 mod deliveries;
 mod deploys;
 mod hooks;
@@ -19,10 +20,9 @@ use std::time::Duration;
 
 use api_types::agents::{AgentListDetail, Token, TokenRequest};
 use api_types::contract::{ApprovalRequest, LockFile};
-use api_types::evidence::EvidencePage;
 use api_types::health::{Health, MonitorsDir};
 use api_types::internal::ReviewedContract;
-use api_types::internal::{Installer, ObservedHistory, ToolHistory};
+use api_types::internal::{Installer, ObservedHistory, RetainedEvidence, ToolHistory};
 use api_types::peers::PeerMatrix;
 use api_types::summary::Summary;
 use http::StatusCode;
@@ -64,6 +64,7 @@ pub(super) fn operations(open_metrics: bool) -> Vec<Operation> {
     all.extend(monitors::batches_and_pauses());
     all.extend(results());
     all.extend(maintenance::operations());
+    all.extend(corrections::operations());
     all.extend(probes::operations());
     all.extend(server_logins::operations());
     all.extend(super::traces::operations());
@@ -171,7 +172,7 @@ fn results() -> [Operation; 3] {
             time(),
         )
         .query_param("after", "The `next` value of the previous page", text())
-        .response::<EvidencePage>(OK)
+        .response::<RetainedEvidence>(OK)
         .errors(&[INVALID]),
     ]
 }

@@ -1,11 +1,12 @@
-//! Reports what status pages currently show.
+//! Reports what status pages currently show, and removes the history of their former monitors.
 
 use api_types::FieldError;
 use api_types::incidents::Incident;
 use api_types::internal::ObservedPage;
 use api_types::status_pages::{ChangedIncident, ComponentStatus, PublicState, StatusPageStatus};
 use axum::Json;
-use axum::extract::State;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
 use http::StatusCode;
 use resource::StatusPageSpec;
 use status_page::internal::observed as observed_share;
@@ -20,11 +21,7 @@ pub(super) async fn status(
     Id(name): Id,
 ) -> Result<Json<ObservedPage>, Problem> {
     let pages = &state.features.status_pages;
-    let page = pages.named(&name).ok_or_else(|| {
-        let name = model::text::line(&name, 64);
-        let detail = format!("there is no status page `{name}`; `parallax page list` lists them");
-        Problem::new(StatusCode::NOT_FOUND, "no-such-resource", detail)
-    })?;
+    let page = pages.named(&name).ok_or_else(|| no_page(&name))?;
     let files = pages.files(&page).await.ok_or_else(|| {
         let detail = "the status page could not be built; the coordinator's log has the cause";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
@@ -61,7 +58,44 @@ pub(super) async fn status(
     Ok(Json(ObservedPage {
         status,
         observed_percent: observed.collect(),
+        former_monitors: pages.former_monitors(&page.name),
     }))
+}
+
+fn no_page(name: &str) -> Problem {
+    let name = model::text::line(name, 64);
+    let detail = format!("there is no status page `{name}`; `parallax page list` lists them");
+    Problem::new(StatusCode::NOT_FOUND, "no-such-resource", detail)
+}
+
+pub(super) async fn remove_former_monitor(
+    State(state): Shared,
+    path: Result<Path<(String, String)>, PathRejection>,
+) -> Result<StatusCode, Problem> {
+    let Path((name, monitor)) = path.map_err(|_| Problem::invalid_path())?;
+    let pages = &state.features.status_pages;
+    let page = pages.named(&name).ok_or_else(|| no_page(&name))?;
+    if pages.remove_former_monitor(&name, &monitor).await? {
+        return Ok(StatusCode::NO_CONTENT);
+    }
+
+    let mut present = page.spec.components.iter().flat_map(|it| &it.monitors);
+    if present.any(|id| id.as_str() == monitor) {
+        let detail = format!(
+            "the monitor `{monitor}` is still on the page; first remove it from its component \
+             with `parallax page edit {name}`"
+        );
+        return Err(Problem::new(StatusCode::CONFLICT, "still-on-page", detail));
+    }
+    let detail = format!(
+        "the page has no history of `{}`; `parallax page show {name}` lists its former monitors",
+        model::text::line(&monitor, 64)
+    );
+    Err(Problem::new(
+        StatusCode::NOT_FOUND,
+        "no-such-resource",
+        detail,
+    ))
 }
 
 fn warnings(state: &AppState, spec: &StatusPageSpec, is_served: bool) -> Vec<String> {

@@ -55,6 +55,14 @@ impl Marks {
         })
     }
 
+    /// Returns the IDs of the false alarms among `incidents`.
+    pub(crate) fn among(&self, incidents: &[Incident]) -> Vec<u64> {
+        let marked = incidents
+            .iter()
+            .filter(|incident| self.of(incident).is_some());
+        marked.map(|incident| incident.id).collect()
+    }
+
     /// Adds the deletion of these marks to `transaction`.
     pub(super) fn delete(self, transaction: Transaction) -> Transaction {
         self.0.into_keys().fold(transaction, |transaction, key| {

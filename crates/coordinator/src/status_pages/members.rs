@@ -10,7 +10,7 @@ use status_page::internal::Members;
 use store::{DynStore, Store as _, StoreError, Transaction};
 use verdict::Ms;
 
-use super::Sources;
+use super::{Sources, StatusPages};
 use crate::base::clock::unix_ms;
 use crate::base::table::{OnCorrupt, Table};
 
@@ -31,7 +31,11 @@ pub(super) struct Membership {
 
 /// The monitors of all pages.
 #[derive(Debug)]
-pub(super) struct Memberships(Mutex<State>);
+pub(super) struct Memberships {
+    state: Mutex<State>,
+    /// Locked during a write, so that an older state cannot be committed after a newer one.
+    storing: tokio::sync::Mutex<()>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -50,7 +54,10 @@ impl Memberships {
             let joined_at = joins.remove(&name).unwrap_or_default();
             state.pages.insert(name, Membership { members, joined_at });
         }
-        Ok(Self(Mutex::new(state)))
+        Ok(Self {
+            state: Mutex::new(state),
+            storing: tokio::sync::Mutex::default(),
+        })
     }
 
     /// Follows the pages until it is aborted. Unstored changes are retried with the next tick.
@@ -60,12 +67,12 @@ impl Memberships {
             self.update(sources);
             let mut result = self.store(&sources.store).await;
             // A page can then be shown even if the store fails before its first visitor.
-            let resources = self.0.lock().resources.clone();
+            let resources = self.state.lock().resources.clone();
             if result.is_ok()
                 && read_for.as_ref().map(Arc::as_ptr) != resources.as_ref().map(Arc::as_ptr)
             {
                 let monitors = self
-                    .0
+                    .state
                     .lock()
                     .monitors()
                     .into_iter()
@@ -85,12 +92,43 @@ impl Memberships {
     /// Returns the monitors of a page, by its present spec.
     pub(super) fn of(&self, sources: &Sources, page: &str) -> Membership {
         self.update(sources);
-        self.0.lock().pages.get(page).cloned().unwrap_or_default()
+        self.state
+            .lock()
+            .pages
+            .get(page)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// Removes a former monitor from a page, and stores that. Returns `false` if it is not one.
+    pub(super) async fn remove_former(
+        &self,
+        sources: &Sources,
+        page: &str,
+        monitor: &str,
+    ) -> Result<bool, StoreError> {
+        self.update(sources);
+        {
+            let state = &mut *self.state.lock();
+            let Some(Membership { members, joined_at }) = state.pages.get_mut(page) else {
+                return Ok(false);
+            };
+            if !members.remove_former(monitor) {
+                return Ok(false);
+            }
+            if !members.monitors().any(|name| name == monitor) {
+                joined_at.remove(monitor);
+            }
+            state.unstored.insert(page.to_owned());
+            sources.record.set_cached(&state.monitors());
+        }
+        self.store(&sources.store).await?;
+        Ok(true)
     }
 
     /// Applies the present specs.
     fn update(&self, sources: &Sources) {
-        let state = &mut *self.0.lock();
+        let state = &mut *self.state.lock();
         let unreadable = sources.resources.unreadable(resource::Kind::StatusPage);
         let resources = sources.resources.snapshot();
         if state
@@ -123,10 +161,11 @@ impl Memberships {
     }
 
     async fn store(&self, store: &DynStore) -> Result<(), StoreError> {
-        let names = std::mem::take(&mut self.0.lock().unstored);
+        let _storing = self.storing.lock().await;
+        let names = std::mem::take(&mut self.state.lock().unstored);
         let mut transaction = Transaction::new();
         for name in &names {
-            let page = self.0.lock().pages.get(name).cloned();
+            let page = self.state.lock().pages.get(name).cloned();
             transaction = MEMBERS.write(transaction, name, page.as_ref().map(|it| &it.members))?;
             transaction = JOINS.write(transaction, name, page.as_ref().map(|it| &it.joined_at))?;
         }
@@ -136,7 +175,30 @@ impl Memberships {
         let outcome = store.commit(transaction).await;
         outcome
             .map(drop)
-            .inspect_err(|_| self.0.lock().unstored.extend(names))
+            .inspect_err(|_| self.state.lock().unstored.extend(names))
+    }
+}
+
+impl StatusPages {
+    /// Returns the monitors that have left a component of a page, which still shows their history.
+    pub(crate) fn former_monitors(&self, page: &str) -> Vec<String> {
+        let Membership { members, .. } = self.memberships.of(&self.sources, page);
+        members.former().into_iter().map(str::to_owned).collect()
+    }
+
+    /// Removes the history of a former monitor from a page. Returns `false` if it is not one.
+    pub(crate) async fn remove_former_monitor(
+        &self,
+        page: &str,
+        monitor: &str,
+    ) -> Result<bool, StoreError> {
+        let result = self
+            .memberships
+            .remove_former(&self.sources, page, monitor)
+            .await;
+        // The cached files would be reused, because the page's present states have not changed.
+        self.caches.lock().remove(page);
+        result
     }
 }
 

@@ -6,7 +6,7 @@ use api_types::incidents::IncidentList;
 use api_types::internal::GateDetail;
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::GateView;
+use pages::internal::{DeployView, GateView};
 use pages::{DeployPage, DeploysPage};
 use serde_json::json;
 
@@ -72,11 +72,17 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<Stri
     let incidents: Option<IncidentList> = visit.api.find(&incidents).await?;
     let url = format!("/ui/deploys/{}", deploy.id);
     let frame = visit.frame(&url).await?;
-    visit.render(&DeployPage {
+    let incidents = incidents.map(|list| list.incidents).unwrap_or_default();
+    let marks = visit.state().features.incidents.false_alarms().await?;
+    let page = DeployPage {
         frame,
         detail: &detail,
         gates: &gates,
-        incidents: &incidents.map(|list| list.incidents).unwrap_or_default(),
+        incidents: &incidents,
+    };
+    visit.render(&DeployView {
+        page,
+        false_alarms: &marks.among(&incidents),
     })
 }
 

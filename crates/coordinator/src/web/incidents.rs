@@ -44,7 +44,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         severity: visit.query.get("severity"),
         kind: visit.query.get("kind"),
         from: visit.time("from")?,
-        to: visit.time("to")?,
+        to: visit.end_time()?,
     };
 
     let mut list: IncidentList = visit
@@ -60,11 +60,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     );
     let frame = visit.frame(&url).await?;
     let marks = visit.state().features.incidents.false_alarms().await?;
-    let marked = list
-        .incidents
-        .iter()
-        .filter(|incident| marks.of(incident).is_some());
-    let false_alarms: Vec<u64> = marked.map(|incident| incident.id).collect();
+    let false_alarms = marks.among(&list.incidents);
     let closings = visit
         .state()
         .features

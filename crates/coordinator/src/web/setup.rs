@@ -8,9 +8,11 @@ mod arguments;
 mod assertions;
 mod calls;
 mod channel;
+mod corrections;
 pub(super) mod coverage;
 mod credential;
 mod delete;
+mod former_monitors;
 mod ignore;
 mod incident;
 mod keys;
@@ -89,6 +91,9 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route("/ui/maintenance/new", form(maintenance::add))
         .route("/ui/maintenance/{id}/edit", form(maintenance::edit))
         .route("/ui/maintenance/{id}/cancel", form(maintenance::cancel))
+        .route("/ui/corrections", get(corrections::list))
+        .route("/ui/corrections/new", form(corrections::add))
+        .route("/ui/corrections/{id}/withdraw", form(corrections::withdraw))
         .route("/ui/incidents/{id}/notes/{number}", form(note::edit))
         .route("/ui/incidents/new", form(incident::add))
         .route(
@@ -108,6 +113,10 @@ pub(super) fn routes() -> Router<Arc<Web>> {
         .route(
             "/ui/status-pages/{name}/preview/{*file}",
             get(status_page::preview_file),
+        )
+        .route(
+            "/ui/status-pages/{name}/former-monitors",
+            form(former_monitors::remove),
         )
         .route("/ui/status-pages/{name}/delete", form(delete::status_page))
         .route("/ui/agents/new", form(agent::add))

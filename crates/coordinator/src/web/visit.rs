@@ -20,7 +20,7 @@ use crate::state::AppState;
 pub(super) type Page = Result<Response, Failure>;
 
 /// The notice for each value of the `done` parameter. A link cannot put other text on a page.
-const NOTICES: [(&str, &str); 27] = [
+const NOTICES: [(&str, &str); 29] = [
     (
         "logged-in",
         "You have logged in. The next probes use the new login.",
@@ -40,6 +40,8 @@ const NOTICES: [(&str, &str); 27] = [
         "The change was saved. It could not be tried first, so check the next results.",
     ),
     ("withdrawn", "The note was removed from status pages."),
+    ("past-corrected", "The past was corrected."),
+    ("correction-withdrawn", "The correction was withdrawn."),
     ("planned", "The maintenance was planned."),
     (
         "unannounced",
@@ -140,6 +142,15 @@ impl Visit {
         let text = self.query.get(name);
         (!text.is_empty())
             .then(|| Period::time(name, text))
+            .transpose()
+            .map_err(Failure::bad_request)
+    }
+
+    /// Returns the parameter `to`, as the end of the period that begins at `from`.
+    pub(super) fn end_time(&self) -> Result<Option<api_types::Time>, Failure> {
+        let to = self.query.get("to");
+        (!to.is_empty())
+            .then(|| Period::end(self.query.get("from"), to))
             .transpose()
             .map_err(Failure::bad_request)
     }

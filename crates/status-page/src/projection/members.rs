@@ -1,6 +1,6 @@
 //! The monitors that each component of a page has, or had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use resource::StatusPageSpec;
 use serde::{Deserialize, Serialize};
@@ -37,9 +37,45 @@ impl Members {
         self.0.values().flat_map(|it| it.keys().map(String::as_str))
     }
 
+    /// Returns the monitors that have left a component, which still shows their history.
+    #[must_use]
+    pub fn former(&self) -> BTreeSet<&str> {
+        let all = self.0.values().flatten();
+        let former = all.filter(|(_, left_at)| left_at.is_some());
+        former.map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// Removes a monitor's history from the components that it has left. Returns `false` if it has
+    /// left none.
+    pub fn remove_former(&mut self, monitor: &str) -> bool {
+        let was_former = self.former().contains(monitor);
+        for monitors in self.0.values_mut() {
+            monitors.retain(|name, left_at| name != monitor || left_at.is_none());
+        }
+        was_former
+    }
+
     /// Returns a component's monitors, each with the time at which it left.
     pub(super) fn of(&self, component: &str) -> impl Iterator<Item = (&str, Option<Ms>)> + use<'_> {
         let monitors = self.0.get(component).into_iter().flatten();
         monitors.map(|(name, left_at)| (name.as_str(), *left_at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_monitor_that_moved_loses_its_history_only_in_the_component_that_it_left() {
+        let members = |text: &str| serde_json::from_str::<Members>(text).unwrap();
+        let mut page = members(r#"{"Docs": {"docs": null, "shop": 5}, "Shop": {"shop": null}}"#);
+        assert_eq!(page.former(), BTreeSet::from(["shop"]));
+        assert!(!page.remove_former("docs"));
+        assert!(page.remove_former("shop"));
+        assert_eq!(
+            page,
+            members(r#"{"Docs": {"docs": null}, "Shop": {"shop": null}}"#)
+        );
     }
 }

@@ -9,7 +9,7 @@ use api_types::incidents::{
     Incident, IncidentList, IncidentMember, IncidentSeverity, TimelineEntry, TimelineEvent,
 };
 use api_types::internal::{
-    course, ended_at, has_ended_without_recovery, recovered_at, with_note_numbers,
+    course, ended_at, has_ended_without_recovery, highest_severity, recovered_at, with_note_numbers,
 };
 use api_types::member_facts::MemberFacts;
 use model::internal::short_duration;
@@ -20,9 +20,27 @@ use crate::{style, wrap};
 /// Maximum number of members that are shown in detail.
 const MAX_MEMBERS: usize = 20;
 
-pub(super) fn list(list: &IncidentList) -> String {
+/// Returns an incident's highest severity, by which `--severity` selects it.
+fn listed_severity(incident: &Incident) -> String {
+    match highest_severity(incident) {
+        IncidentSeverity::Critical => text(IncidentSeverity::Critical),
+        // A newer coordinator can have another severity.
+        IncidentSeverity::Warning => text(&incident.severity),
+    }
+}
+
+/// Returns an incident's title in a list. The mark comes first, because a long title is cut.
+fn listed_title(incident: &Incident, false_alarms: &[u64]) -> String {
+    let title = prose(&incident.title);
+    if false_alarms.contains(&incident.id) {
+        return format!("(false alarm) {title}");
+    }
+    title
+}
+
+pub(super) fn list(list: &IncidentList, false_alarms: &[u64]) -> String {
     if style::terminal_width().is_some() {
-        return list_for_terminal(list);
+        return list_for_terminal(list, false_alarms);
     }
     let head = [
         "ID", "SEVERITY", "STATE", "KIND", "SINCE", "DURATION", "TITLE",
@@ -31,19 +49,19 @@ pub(super) fn list(list: &IncidentList) -> String {
     rows.extend(list.incidents.iter().map(|incident| {
         [
             text(incident.id),
-            text(&incident.severity),
+            listed_severity(incident),
             text(&incident.state),
             text(&incident.kind),
             seconds(incident.since),
             duration(incident, list.as_of),
-            prose(&incident.title),
+            listed_title(incident, false_alarms),
         ]
     }));
     table(&rows)
 }
 
 /// Lists the unresolved incidents first, and among them the critical ones.
-fn list_for_terminal(list: &IncidentList) -> String {
+fn list_for_terminal(list: &IncidentList, false_alarms: &[u64]) -> String {
     if list.incidents.is_empty() {
         return String::new();
     }
@@ -59,11 +77,11 @@ fn list_for_terminal(list: &IncidentList) -> String {
     rows.extend(unresolved.iter().chain(&resolved).map(|it| {
         [
             text(it.id),
-            text(&it.severity),
+            listed_severity(it),
             recovered_at(it).map_or_else(|| text(&it.state), |_| "recovering".to_owned()),
             age(it.since, list.as_of),
             duration(it, list.as_of),
-            prose(&it.title),
+            listed_title(it, false_alarms),
         ]
     }));
     let total = plural(list.incidents.len() as u64, "incident", "incidents");

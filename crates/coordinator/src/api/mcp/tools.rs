@@ -47,7 +47,7 @@ const TOOLS: [(&str, &str, &str); 6] = [
     (
         "list_incidents",
         "listIncidents",
-        "List open and past incidents, newest first. If the result has `next_after`, pass it as \
+        "List open and past incidents, newest first. One with `false_alarm` did not affect users. If the result has `next_after`, pass it as \
          `after` to get more.",
     ),
     (

@@ -50,12 +50,12 @@ pub(super) fn operations() -> Vec<Operation> {
             .named("withdrawIncidentNote", "Make a public note private")
             .response::<ChangedIncident>(OK),
         Operation::put("/api/v1/incidents/{id}/false-alarm", respond, incidents::mark_false_alarm)
-            .named("markFalseAlarm", "Remove an ended incident and its downtime from status pages")
+            .named("markFalseAlarm", "Remove an ended incident and its downtime from status pages, reports and SLOs")
             .request_body::<NewFalseAlarm>()
             .response::<IncidentDetail>(OK)
             .errors(&[StatusCode::CONFLICT]),
         Operation::delete("/api/v1/incidents/{id}/false-alarm", respond, incidents::unmark_false_alarm)
-            .named("unmarkFalseAlarm", "Show an incident and its downtime on status pages again")
+            .named("unmarkFalseAlarm", "Count an incident and its downtime again")
             .response::<IncidentDetail>(OK),
         with_revision(Operation::post("/api/v1/incidents/{id}/resolve", respond, incidents::resolve))
             .named(

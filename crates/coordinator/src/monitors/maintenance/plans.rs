@@ -6,7 +6,7 @@ mod changes;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Time;
-use api_types::internal::{local_time, time_zone};
+use api_types::internal::{local_end, local_time, time_zone};
 use api_types::maintenance::{MaintenancePeriod, MaintenancePlan, MaintenanceRequest, Recurrence};
 use jiff::{SignedDuration, Timestamp};
 use model::MonitorId;
@@ -27,6 +27,8 @@ const MAX_TEXT_CHARS: usize = 500;
 /// A start that is this recent is accepted, because filling in a form takes time.
 const LATE_START: SignedDuration = SignedDuration::from_mins(10);
 const MAX_NOTICE: SignedDuration = SignedDuration::from_hours(366 * 24);
+const HOW_TO_CORRECT: &str = "To correct the past, use `parallax maintenance --past`, Corrections \
+    in the web UI, or POST /api/v1/corrections";
 
 /// One period of one monitor. Periods are ordered by their start.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -75,17 +77,14 @@ impl Plan {
             .map(time_zone)
             .transpose()
             .map_err(|it| invalid("/time_zone", it))?;
-        let time = |pointer, text: Option<String>| {
-            text.map(|it| local_time(&it, zone.as_ref()))
-                .transpose()
-                .map_err(|it| invalid(pointer, it))
-        };
-        let from = time("/from", request.from)?.unwrap_or(now);
+        let start = request.from.as_deref();
+        let from = start.map_or(Ok(now), |text| local_time(text, zone.as_ref()));
+        let from = from.map_err(|it| invalid("/from", it))?;
         if now.duration_since(from) > LATE_START && old_start != Some(from) {
             return Err(invalid(
                 "/from",
                 format!(
-                    "{from} is in the past; check the date and the time zone, or omit it to start now"
+                    "{from} is in the past; check the date and the time zone, or omit it to start now. {HOW_TO_CORRECT}"
                 ),
             ));
         }
@@ -108,10 +107,13 @@ impl Plan {
                 format!("is too long; shorten it to {MAX_TEXT_CHARS} characters"),
             ));
         }
-        let until = time("/until", request.until)?.map(|it| it.to_string());
+        let until = request
+            .until
+            .map(|text| local_end(&text, start, zone.as_ref()));
+        let until = until.transpose().map_err(|it| invalid("/until", it))?;
         let span = requested_span(
             MaintenanceRequest {
-                until,
+                until: until.map(|it| it.to_string()),
                 duration: request.duration,
                 reason: request.reason,
             },
@@ -120,7 +122,10 @@ impl Plan {
         if span.until <= now {
             return Err(invalid(
                 "/until",
-                format!("{} has passed; choose a later end", span.until),
+                format!(
+                    "{} has passed; choose a later end. {HOW_TO_CORRECT}",
+                    span.until
+                ),
             ));
         }
         Self {
@@ -247,7 +252,10 @@ impl MaintenanceSchedule {
             .get(id)
             .map(|it| (it.plans.clone(), it.manual.clone(), it.windows.clone()));
         let (mut plans, manual, windows) = known.unwrap_or_default();
-        plans.extend(manual.map(|span| Plan::new(span, Some(format!("{MANUAL_PREFIX}{id}")))));
+        plans.extend(manual.map(|span| Plan {
+            planned_at: Some(span.from.into()),
+            ..Plan::new(span, Some(format!("{MANUAL_PREFIX}{id}")))
+        }));
         plans.extend(windows.iter().filter_map(|window| {
             let (active, next) = window.at(now);
             Some(Plan::new(active.or_else(|| window.at(next?).0)?, None))

@@ -25,6 +25,10 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
         ("/ui/incidents", "Incidents"),
     )?;
     form.content.intro = "Announce a problem that probes do not see. It alerts your channels, and stays open until you resolve it.";
+    form.content.links = vec![(
+        "/ui/corrections/new?kind=outage".to_owned(),
+        "Declare a past outage",
+    )];
     let severities = Input::Select(options([("critical", "Critical"), ("warning", "Warning")]));
     form.row([
         field(
@@ -105,7 +109,7 @@ pub(super) async fn false_alarm(Extension(visit): Extension<Visit>, Path(id): Pa
         form.content.buttons = vec![("save", "Save reason"), ("remove", "Remove the mark")];
     }
     form.start_with(values, 1);
-    form.content.intro = "Status pages omit a false alarm and its downtime. The probe results stay, and you can remove the mark later.";
+    form.content.intro = "Status pages, reports and SLOs omit a false alarm and its downtime. The probe results stay, and you can remove the mark later.";
     form.row([field(
         "reason",
         "Reason",

@@ -37,6 +37,7 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     if !visit.is_submission() {
         form.values.add("monitors", visit.query.get("monitors"));
     }
+    form.content.links = vec![("/ui/corrections".to_owned(), "Corrections")];
     declare(&mut form, "Plan maintenance");
     run(form, None).await
 }

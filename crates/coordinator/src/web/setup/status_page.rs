@@ -12,7 +12,7 @@ use resource::internal::{ComponentOptions, Options};
 use resource::{ComponentSpec, StatusPageSpec};
 use serde_json::{Value, json};
 
-use super::{PAGES, open, spec_of};
+use super::{PAGES, former_monitors, open, spec_of};
 use crate::access::keys::Scope;
 use crate::status_pages::HOW_TO_PUBLISH;
 use crate::web::client::encode;
@@ -54,6 +54,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         let mut links = Vec::from_iter(pages.url(&name).map(|url| (url, "View")));
         links.push((format!("/ui/status-pages/{name}/preview/"), "Preview"));
         links.extend(is_admin.then(|| (format!("/ui/status-pages/{name}/edit"), "Edit")));
+        links.extend(former_monitors::link(&visit, &name));
         (name, page.spec.title, links)
     });
     form.content.lists = vec![("Pages", "There is none yet.", rows.collect())];
@@ -80,7 +81,11 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
 }
 
 pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
-    let (form, stored) = open(&visit, Scope::Admin, ("status-pages", &name), PAGES, values).await?;
+    let (mut form, stored) =
+        open(&visit, Scope::Admin, ("status-pages", &name), PAGES, values).await?;
+    form.content
+        .links
+        .extend(former_monitors::link(&visit, &name));
     run(form, &stored).await
 }
 
