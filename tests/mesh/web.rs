@@ -34,10 +34,11 @@ use support::mesh::Coordinator;
 use support::wait;
 
 /// The pages that exist on every coordinator.
-const LISTS: [&str; 9] = [
+const LISTS: [&str; 10] = [
     "/ui",
     "/ui/corrections",
     "/ui/report",
+    "/ui/report?month=2020-01&from=2020-02-03&to=2020-02-03&time_zone=Europe/Berlin",
     "/ui/maintenance",
     "/ui/add",
     "/ui/incidents",
@@ -46,11 +47,10 @@ const LISTS: [&str; 9] = [
     "/ui/mesh",
 ];
 /// The pages of what the first call of [`add_records`] creates for the monitor `docs`.
-const RECORDS: [&str; 16] = [
+const RECORDS: [&str; 15] = [
     "/ui/monitors/docs",
     "/ui/monitors/docs/past",
     "/ui/report?monitor=docs",
-    "/ui/report?month=2020-01&from=2020-02-03&to=2020-02-03&time_zone=Europe/Berlin",
     "/ui/monitors/docs?tab=tools",
     "/ui/monitors/docs?tab=details",
     "/ui/monitors/docs?range=24h",

@@ -5,6 +5,8 @@ use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{Timestamp, civil};
 pub use resource::internal::time_zone;
 
+use crate::date_or_time::DateOrTime;
+
 /// Reads a timestamp, a date and time in `zone`, or a date. A date begins in `zone`, or else in UTC.
 ///
 /// # Errors
@@ -57,6 +59,24 @@ pub fn local_time(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Stri
         AmbiguousOffset::Fold { before, after } => Err(fail(&format!(
             "occurs twice in this time zone, because the clocks go back from {before} to {after}; give the time in UTC"
         ))),
+    }
+}
+
+/// Like [`local_time`], for the end of a period that begins at `start`. See [`DateOrTime::end`].
+///
+/// # Errors
+/// Returns why the text does not name exactly one moment, and the fix.
+pub fn local_end(
+    text: &str,
+    start: Option<&str>,
+    zone: Option<&TimeZone>,
+) -> Result<Timestamp, String> {
+    let parse = |text: &str| text.trim().parse::<DateOrTime>().ok();
+    match parse(text) {
+        Some(date @ DateOrTime::Date(_)) => {
+            Ok(date.end(start.and_then(parse), zone.unwrap_or(&TimeZone::UTC)))
+        }
+        Some(DateOrTime::Time(_)) | None => local_time(text, zone),
     }
 }
 

@@ -1,14 +1,21 @@
 //! The uptime, outages and latency of monitors in a period.
 
+use std::collections::BTreeSet;
+
+use jiff::Zoned;
+use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
 use crate::csv::csv_text;
+use crate::slos::SloResult;
 
 const CSV_HEADER: &str = "monitor,from,to,uptime_percent,observed_percent,outages,outage_seconds,partial_outage_seconds,\
 maintenance_seconds,unobserved_seconds,previous_uptime_percent,previous_observed_percent,\
-region,p50_ms,p95_ms,previous_p50_ms,previous_p95_ms,note\r\n";
+region,p50_ms,p95_ms,previous_p50_ms,previous_p95_ms,note,\
+probe_success_percent,degraded_seconds,region_availability_percent,region_probe_success_percent,\
+partial_outage_regions,slos,corrections,time_zone\r\n";
 
 /// The uptime, outages and latency of monitors in a period.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -24,6 +31,9 @@ pub struct UptimeReport {
     /// The `cursor` of the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+    /// The time zone of the requested month or dates. Absent if none was requested, which means UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 /// One monitor in a report.
@@ -38,28 +48,83 @@ pub struct MonitorReport {
     pub previous: Availability,
     /// The full and partial outages, oldest first. Each is cut to the period.
     pub outages: Vec<Outage>,
-    /// The latency from each region.
+    /// The availability, probe success and latency from each region.
     pub regions: Vec<RegionLatency>,
     /// What limits these figures, as sentences.
     pub notes: Vec<String>,
+    /// The share of probes that succeeded, outside maintenance and false alarms. Unlike uptime, it
+    /// loses rare errors that change no verdict. Null if no probe counts.
+    #[serde(default)]
+    pub probe_success_percent: Option<f64>,
+    /// The SLOs that selected the monitor in the period, and that the key may read.
+    #[serde(default)]
+    pub slos: Vec<SloResult>,
+    /// The corrections that overlap the period, oldest first. The figures include them.
+    #[serde(default)]
+    pub corrections: Vec<ReportCorrection>,
+}
+
+/// What a person has declared about a past time.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ReportCorrection {
+    /// Its ID.
+    pub id: String,
+    /// What the time counts as.
+    pub kind: ReportCorrectionKind,
+    /// Start of the corrected time, which can precede the period.
+    pub from: Time,
+    /// End of the corrected time.
+    pub to: Time,
+    /// Who declared it.
+    pub author: String,
+    /// Why it was declared.
+    pub reason: String,
+    /// When it was declared.
+    pub declared_at: Time,
+}
+
+/// What a corrected time counts as.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ReportCorrectionKind {
+    /// The server was in maintenance.
+    Maintenance,
+    /// The server was down.
+    Outage,
+}
+
+impl ReportCorrectionKind {
+    /// Returns the name that JSON has.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Maintenance => "maintenance",
+            Self::Outage => "outage",
+        }
+    }
 }
 
 /// How a monitor spent a period.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Availability {
-    /// The share of time without a full outage, as on a status page. Maintenance and unobserved time
-    /// are left out. Null if no time remains.
+    /// The share of time in which the server worked, as on a status page. It loses the whole of each full
+    /// outage, and the failed share of a partial outage or of a time with errors. Maintenance and
+    /// unobserved time are left out. Null if no time remains.
     pub uptime_percent: Option<f64>,
     /// The share of the period in which the state is known. This includes maintenance.
     pub observed_percent: f64,
     /// Time in which the server was down.
     pub outage_seconds: u64,
-    /// Time in which it was down for only some users. It counts as uptime.
+    /// Time in which it was down for only some users. Uptime loses the share of probes that failed in it,
+    /// unless only the network path failed.
     pub partial_outage_seconds: u64,
     /// Time in maintenance.
     pub maintenance_seconds: u64,
     /// Time without data, such as before the monitor existed or while it was paused.
     pub unobserved_seconds: u64,
+    /// Time in which the server was slow or had errors.
+    #[serde(default)]
+    pub degraded_seconds: u64,
 }
 
 /// A time in which a server was down.
@@ -71,17 +136,27 @@ pub struct Outage {
     pub to: Time,
     /// Whether only some users were affected.
     pub is_partial: bool,
+    /// The regions of a partial outage. Empty for a full one, or if they are not known.
+    #[serde(default)]
+    pub regions: BTreeSet<String>,
 }
 
-/// The latency from one region. A period without a successful probe is null.
+/// The figures of one region. The latency of a period without a successful probe is null.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RegionLatency {
     /// Name of the region.
     pub region: String,
-    /// In the period.
+    /// The latency in the period.
     pub current: Option<ReportLatency>,
-    /// In the previous period.
+    /// The latency in the previous period.
     pub previous: Option<ReportLatency>,
+    /// The uptime for the region's users in the period. It also loses the failures of their network
+    /// path. Null if the region sent no result, or no time remains.
+    #[serde(default)]
+    pub availability_percent: Option<f64>,
+    /// The region's probe success in the period. Null if no probe counts.
+    #[serde(default)]
+    pub probe_success_percent: Option<f64>,
 }
 
 /// The durations of successful probes.
@@ -107,7 +182,7 @@ impl RegionLatency {
 }
 
 impl MonitorReport {
-    /// Returns the number of outages that count against uptime.
+    /// Returns the number of outages that affected all users.
     #[must_use]
     pub fn full_outages(&self) -> usize {
         self.outages
@@ -115,9 +190,60 @@ impl MonitorReport {
             .filter(|outage| !outage.is_partial)
             .count()
     }
+
+    /// Returns the CSV cells with the regions of all partial outages, the SLOs and the corrections.
+    fn csv_lists(&self) -> String {
+        let regions = self.outages.iter().flat_map(|outage| &outage.regions);
+        let regions = BTreeSet::from_iter(regions).into_iter().cloned();
+        let slos = self
+            .slos
+            .iter()
+            .map(|slo| format!("{}: {}% {}", slo.name, slo.objective, slo.outcome()));
+        let corrections = self.corrections.iter().map(|correction| {
+            let ReportCorrection {
+                kind,
+                from,
+                to,
+                author,
+                reason,
+                ..
+            } = correction;
+            format!(
+                "{} from {from:.0} to {to:.0} by {author}: {reason}",
+                kind.as_str()
+            )
+        });
+        let lists: [Vec<String>; 3] = [regions.collect(), slos.collect(), corrections.collect()];
+        lists.map(|list| csv_text(&list.join("; "))).join(",")
+    }
+}
+
+impl SloResult {
+    /// Returns `met`, `missed` or `no data`.
+    #[must_use]
+    pub const fn outcome(&self) -> &'static str {
+        match self.met {
+            Some(true) => "met",
+            Some(false) => "missed",
+            None => "no data",
+        }
+    }
 }
 
 impl UptimeReport {
+    /// Returns the name of the report's time zone.
+    #[must_use]
+    pub fn zone_name(&self) -> &str {
+        self.time_zone.as_deref().unwrap_or("UTC")
+    }
+
+    /// Converts a time to the report's time zone.
+    #[must_use]
+    pub fn local(&self, time: Time) -> Zoned {
+        time.0
+            .to_zoned(TimeZone::get(self.zone_name()).unwrap_or(TimeZone::UTC))
+    }
+
     /// Returns one row for each monitor and region. A monitor without latencies has one row.
     #[must_use]
     pub fn to_csv(&self) -> String {
@@ -148,6 +274,12 @@ impl UptimeReport {
                     csv_text(&region.region),
                     region.percentiles().map(number).join(","),
                     csv_text(&monitor.notes.join(" ")),
+                    number(monitor.probe_success_percent),
+                    current.degraded_seconds.to_string(),
+                    number(region.availability_percent),
+                    number(region.probe_success_percent),
+                    monitor.csv_lists(),
+                    csv_text(self.zone_name()),
                 ];
                 csv += &(cells.join(",") + "\r\n");
             }

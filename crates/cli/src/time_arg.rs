@@ -2,7 +2,9 @@
 
 use std::str::FromStr;
 
+use api_types::internal::DateOrTime;
 use input::duration::DurationError;
+use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, civil};
 
 /// A point in time, given as an age (`90m`, `1d12h`), a date (`2026-12-24`, which starts at 00:00
@@ -10,7 +12,7 @@ use jiff::{SignedDuration, Timestamp, civil};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TimeArg {
     Ago(SignedDuration),
-    At(Timestamp),
+    At(DateOrTime),
 }
 
 /// The text is not a point in time.
@@ -30,9 +32,27 @@ impl TimeArg {
     /// Converts the value to a timestamp relative to `now`. An age that is out of range gives the
     /// Unix epoch.
     pub(crate) fn resolve(self, now: Timestamp) -> Timestamp {
+        self.absolute(now).start(&TimeZone::UTC)
+    }
+
+    /// Returns the ends of a period, whose dates are in `zone`. See [`DateOrTime::end`].
+    pub(crate) fn period(
+        since: Option<Self>,
+        until: Option<Self>,
+        now: Timestamp,
+        zone: &TimeZone,
+    ) -> (Option<Timestamp>, Option<Timestamp>) {
+        let since = since.map(|since| since.absolute(now));
+        let until = until.map(|until| until.absolute(now).end(since, zone));
+        (since.map(|since| since.start(zone)), until)
+    }
+
+    fn absolute(self, now: Timestamp) -> DateOrTime {
         match self {
-            Self::Ago(age) => now.checked_sub(age).unwrap_or(Timestamp::UNIX_EPOCH),
-            Self::At(time) => time,
+            Self::Ago(age) => {
+                DateOrTime::Time(now.checked_sub(age).unwrap_or(Timestamp::UNIX_EPOCH))
+            }
+            Self::At(at) => at,
         }
     }
 }
@@ -49,12 +69,9 @@ impl FromStr for TimeArg {
     }
 }
 
-fn absolute(text: &str) -> Result<Timestamp, TimeArgError> {
+fn absolute(text: &str) -> Result<DateOrTime, TimeArgError> {
     let text = input::text::trim(text);
-    if let Ok(time) = text
-        .parse()
-        .or_else(|_| format!("{text}T00:00:00Z").parse())
-    {
+    if let Ok(time) = text.parse() {
         return Ok(time);
     }
     Err(match text.parse::<civil::DateTime>() {
@@ -111,9 +128,13 @@ mod tests {
     fn a_time_of_day_needs_a_zone() {
         let error = absolute("2026-12-01 10:00").unwrap_err().to_string();
         assert!(error.contains("has no time zone; add Z"), "{error}");
-        assert_eq!(
-            absolute("2026-12-01").unwrap().to_string(),
-            "2026-12-01T00:00:00Z"
-        );
+    }
+
+    #[test]
+    fn one_date_as_both_ends_is_that_day() {
+        let day = "2027-03-12".parse().ok();
+        let ends = TimeArg::period(day, day, Timestamp::MAX, &TimeZone::UTC);
+        let expected = ["2027-03-12T00:00Z", "2027-03-13T00:00Z"].map(|text| text.parse().ok());
+        assert_eq!(ends, expected.into());
     }
 }

@@ -194,6 +194,20 @@ impl Record {
         Ok(self.timeline_of(&history, audience))
     }
 
+    /// Returns the time before which an audience may see nothing about a name, such as its latencies.
+    pub(crate) async fn visible_from(
+        &self,
+        monitor: &MonitorId,
+        audience: Audience,
+    ) -> Result<Ms, StoreError> {
+        if audience == Audience::Unrestricted {
+            return Ok(0);
+        }
+        let now = now();
+        let timeline = self.timeline(monitor, &(now..now), audience).await?;
+        Ok(timeline.visible_from())
+    }
+
     /// Returns the states of a history, up to the present.
     pub(crate) fn timeline_of(&self, history: &History, audience: Audience) -> Timeline {
         let mut timeline = self.with_context(history, Timeline::new);

@@ -4,6 +4,7 @@
 //! transaction and then published, so a rejected change leaves the previous configuration in force.
 
 pub(crate) mod audit;
+mod badges;
 pub(crate) mod storage;
 pub(crate) mod warnings;
 
@@ -124,6 +125,15 @@ impl Resources {
             .options
             .read()
             .plan(&options.given, &before, &mut after, &mut effects);
+        for effect in &mut effects {
+            if let Spec::StatusPage(page) = &effect.resource.spec
+                && let Some(old) = before.status_pages.get(&effect.resource.name)
+            {
+                effect
+                    .warnings
+                    .extend(badges::moved_badges(&old.spec, page));
+            }
+        }
         let after = Arc::new(after);
         let is_change = |effect: &Effect| effect.action != Action::Unchanged;
         if !options.dry_run && effects.iter().any(is_change) {

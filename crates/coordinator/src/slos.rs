@@ -179,7 +179,6 @@ impl Slos {
 
     /// Returns the result of each SLO that existed in `period` and selected `monitor` in it, in name
     /// order. The monitor may have been deleted since.
-    #[expect(dead_code, reason = "the uptime report will call it")]
     pub(crate) fn results(&self, monitor: &str, period: &Range<Ms>) -> Vec<SloResult> {
         let time = period.start / 1000..period.end.div_ceil(1000);
         let now = now_ms() / 1000;

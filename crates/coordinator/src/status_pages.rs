@@ -325,7 +325,10 @@ impl StatusPages {
         view.now = unix_ms(telemetry::clock::wall());
         let timelines = self.timelines(&membership).await;
         view.timelines = &timelines;
-        let current = self.current(page, cache.incidents.as_deref(), view).await;
+        let mut current = self.current(page, cache.incidents.as_deref(), view).await;
+        if let Some((_, shown)) = &cache.built {
+            current.1.cancelled = current::cancellations(&current.0, shown);
+        }
         let unchanged = cache.built.as_mut().and_then(|(files, shown)| {
             shown.0.updated = current.0.updated;
             (*shown == current && started < files.built_at + MAX_AGE).then_some(files.built_at)

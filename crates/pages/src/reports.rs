@@ -10,8 +10,8 @@ use crate::format::{Moment as _, Number as _, Text as _};
 use crate::state::{State, Stateful as _, Tone};
 use crate::{Frame, Notice};
 
-/// `GET /ui/report?monitor=NAME&month=YYYY-MM`. It is laid out for printing, and shows no URL,
-/// agent or error, so that a customer may read it.
+/// `GET /ui/report?monitor=NAME&month=YYYY-MM&from=DATE&to=DATE&time_zone=ZONE`. It is laid out for
+/// printing, and shows no URL, agent or error, so that a customer may read it.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "report.html")]
 pub struct ReportPage<'a> {
@@ -21,15 +21,26 @@ pub struct ReportPage<'a> {
     pub report: &'a UptimeReport,
     /// The `monitor` parameter, or an empty string.
     pub monitor: &'a str,
+    /// The `from` parameter, or an empty string.
+    pub from: &'a str,
+    /// The `to` parameter, or an empty string.
+    pub to: &'a str,
     /// The URL of the same report as CSV.
     pub csv_url: &'a str,
     /// The URL of the next page.
     pub next_url: Option<&'a str>,
 }
 
-/// Formats a time that the script must leave in UTC, because months are in UTC.
-fn utc(time: &Time) -> String {
-    time.0.strftime("%b %-d, %Y, %H:%M").to_string()
+/// Formats a time in the report's time zone. The script must not convert it to the browser's.
+fn local(report: &UptimeReport, time: &Time) -> String {
+    report
+        .local(*time)
+        .strftime("%b %-d, %Y, %H:%M")
+        .to_string()
+}
+
+fn month(report: &UptimeReport) -> String {
+    report.local(report.from).strftime("%Y-%m").to_string()
 }
 
 fn is_partial(monitor: &MonitorReport) -> bool {

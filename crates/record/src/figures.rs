@@ -72,6 +72,7 @@ impl From<Outage> for Reported {
             from: Time::from_unix_ms(outage.period.start),
             to: Time::from_unix_ms(outage.period.end),
             is_partial: outage.is_partial,
+            regions: outage.regions,
         }
     }
 }
@@ -131,6 +132,7 @@ impl Timeline {
             partial_outage_seconds: totals.partial / 1000,
             maintenance_seconds: totals.maintenance / 1000,
             unobserved_seconds: (length - known) / 1000,
+            degraded_seconds: totals.degraded / 1000,
         }
     }
 

@@ -25,13 +25,36 @@ pub struct Extras {
     pub announcements: BTreeMap<(Timestamp, Timestamp), Vec<Text>>,
     /// When maintenance was planned, by its start and end.
     pub planned_at: BTreeMap<(Timestamp, Timestamp), Timestamp>,
+    /// The maintenance that was announced, and cancelled before its start.
+    pub cancelled: Vec<Cancellation>,
     /// When a note of an incident was last corrected or withdrawn.
     pub revised: BTreeMap<String, Timestamp>,
     /// How much of each incident was not observed, if that is more than a restart takes.
     pub unobserved: BTreeMap<String, jiff::SignedDuration>,
 }
 
+/// Maintenance that will not take place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cancellation {
+    /// The period as it was announced.
+    pub period: Maintenance,
+    /// When it was announced.
+    pub published: Timestamp,
+    /// When the page first lacked it.
+    pub at: Timestamp,
+}
+
 impl Extras {
+    /// Returns when a period was published: when it was planned, but at most [`Maintenance::NOTICE`]
+    /// before its start.
+    #[must_use]
+    pub fn published(&self, period: &Maintenance, now: Timestamp) -> Timestamp {
+        let planned_at = self.planned_at.get(&(period.from, period.until));
+        period
+            .announced(now)
+            .max(planned_at.copied().unwrap_or_default())
+    }
+
     /// Returns the components without a group, and then each group in the order of first use.
     pub(crate) fn grouped<'a>(
         &'a self,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use askama::Template;
 use jiff::Timestamp;
 
-use crate::extras::Extras;
+use crate::extras::{Cancellation, Extras};
 use crate::wording::{rfc3339, time};
 use crate::{Error, Incident, Maintenance, Page};
 
@@ -51,7 +51,11 @@ pub fn feed_with(page: &Page, extras: &Extras) -> Result<String, Error> {
         .maintenance
         .iter()
         .map(|period| maintenance_entry(page, extras, period));
-    let mut entries: Vec<Entry> = incidents.chain(maintenance).collect();
+    let cancelled = extras
+        .cancelled
+        .iter()
+        .map(|cancellation| cancellation_entry(page, cancellation));
+    let mut entries: Vec<Entry> = incidents.chain(maintenance).chain(cancelled).collect();
     entries.sort_by_key(|entry| Reverse(entry.updated));
     let url = page.url.as_deref();
     let feed = Feed {
@@ -93,10 +97,7 @@ fn incident_entry(page: &Page, extras: &Extras, incident: &Incident) -> Entry {
 }
 
 fn maintenance_entry(page: &Page, extras: &Extras, period: &Maintenance) -> Entry {
-    let planned_at = extras.planned_at.get(&(period.from, period.until)).copied();
-    let published = period
-        .announced(page.updated)
-        .max(planned_at.unwrap_or_default());
+    let published = extras.published(period, page.updated);
     let has_begun = period.from <= page.updated;
     Entry {
         anchor: format!("maintenance-{}", period.id()),
@@ -108,5 +109,20 @@ fn maintenance_entry(page: &Page, extras: &Extras, period: &Maintenance) -> Entr
             published
         },
         content: extras.body(period),
+    }
+}
+
+/// Returns the entry that replaces the announcement. It has the same ID.
+fn cancellation_entry(page: &Page, cancellation: &Cancellation) -> Entry {
+    let period = &cancellation.period;
+    Entry {
+        anchor: format!("maintenance-{}", period.id()),
+        title: format!("Cancelled: {}", page.maintenance_title(period)),
+        published: cancellation.published,
+        updated: cancellation.at,
+        content: format!(
+            "The maintenance from {} will not take place.",
+            period.period()
+        ),
     }
 }

@@ -1,6 +1,6 @@
 //! Items that only other Parallax crates use. They may change in any release.
 
-pub use crate::extras::Extras;
+pub use crate::extras::{Cancellation, Extras};
 pub use crate::feed::feed_with;
 pub use crate::fingerprint::fingerprint;
 pub use crate::history::observed;

@@ -214,9 +214,9 @@ fn incident(page: &Page, extras: &Extras, incident: &Incident) -> Value {
 }
 
 fn maintenance(page: &Page, extras: &Extras, period: &Maintenance) -> Value {
-    let (id, announced) = (period.id(), period.announced(page.updated));
+    let (id, announced) = (period.id(), extras.published(period, page.updated));
     let (status, updated) = if period.from <= page.updated {
-        ("in_progress", period.from)
+        ("in_progress", period.from.max(announced))
     } else {
         ("scheduled", announced)
     };

@@ -189,3 +189,30 @@ fn missing_data_is_not_described_as_operational() {
         "No current measurements are available for Tickets."
     );
 }
+
+#[test]
+fn maintenance_has_its_true_creation_and_only_times_that_the_script_converts() {
+    let mut page = samples::fault();
+    let period = page.maintenance[0].clone();
+    page.updated = period.from + jiff::SignedDuration::from_mins(1);
+    let mut extras = extras::Extras::default();
+    extras
+        .planned_at
+        .insert((period.from, period.until), period.from);
+
+    let summary: Value =
+        serde_json::from_str(&statuspage::summary_json_with(&page, &extras)).unwrap();
+    assert_eq!(
+        summary["scheduled_maintenances"][0]["created_at"],
+        "2026-03-22T02:00:00.000Z"
+    );
+
+    let html = html(&page, "").unwrap();
+    let card = html.split("card event maintenance").nth(1).unwrap();
+    let card = card.split("</article>").next().unwrap();
+    assert_eq!(
+        card.matches("UTC").count(),
+        card.matches("UTC</time>").count(),
+        "{card}"
+    );
+}

@@ -71,36 +71,36 @@ async fn seed(rig: &Rig, names: &[String], start: u64) {
         }
 
         // Probes took 100 ms on the 25 days before the month, and 200 ms on its first 25.
-        let days = (0..50).flat_map(|day| {
-            ["eu", "us"].map(|region| {
-                let mut rollup = Rollup::default();
-                rollup.add_outcome(
-                    &model::Outcome::Ok,
-                    if day < 25 { 100_000 } else { 200_000 },
-                );
-                let begin = start / 1000 + day * 86_400 - 25 * 86_400;
-                (
-                    RollupKey {
-                        level: Level::Day,
-                        begin,
-                        monitor: id.clone(),
-                        region: region.into(),
-                    },
-                    rollup,
-                )
-            })
-        });
+        let rollups = |level| {
+            Vec::from_iter((0..50).flat_map(|day| {
+                ["eu", "us"].map(|region| {
+                    let mut rollup = Rollup::default();
+                    rollup.add_outcome(
+                        &model::Outcome::Ok,
+                        if day < 25 { 100_000 } else { 200_000 },
+                    );
+                    let begin = start / 1000 + day * 86_400 - 25 * 86_400;
+                    (
+                        RollupKey {
+                            level,
+                            begin,
+                            monitor: id.clone(),
+                            region: region.into(),
+                        },
+                        rollup,
+                    )
+                })
+            }))
+        };
         let through = EvidenceKey {
             hour,
             lane: id.lane(),
             position: 1,
         };
-        assert!(
-            store
-                .roll_up(Level::Day, 0, through, days.collect())
-                .await
-                .unwrap()
-        );
+        for level in [Level::Hour, Level::Day] {
+            let written = store.roll_up(level, 0, through, rollups(level));
+            assert!(written.await.unwrap());
+        }
     }
 }
 
@@ -131,6 +131,9 @@ async fn assert_figures(rig: &Rig, month: &str, days: i8) {
             monitor["outages"][0]["from"],
             format!("{month}-05T04:00:00Z")
         );
+        assert_eq!(monitor["probe_success_percent"], 100.0);
+        assert_eq!(monitor["degraded_seconds"], 0);
+        assert_eq!(monitor["regions"][0]["availability_percent"], 99.0);
         assert_eq!(monitor["previous"]["uptime_percent"], Value::Null);
 
         for (period, ms) in [("current", 200.0), ("previous", 100.0)] {
@@ -168,6 +171,27 @@ async fn assert_restricted(rig: &Rig) {
         .await
     };
 
+    for (name, monitors) in [
+        ("own", json!(["docs"])),
+        ("both-1e5", json!(["docs", "1e5"])),
+    ] {
+        let slo = json!({ "monitors": monitors, "objective": 99.5 });
+        assert_eq!(
+            rig.call("PUT", &format!("slos/{name}"), &slo).await.status,
+            201
+        );
+    }
+    rig.until("report?monitor=docs", 30, |report| {
+        report["monitors"][0]["slos"][1]["objective"] == 99.5
+    })
+    .await;
+    assert!(
+        get("report?format=csv")
+            .await
+            .body
+            .contains("own: 99.5% no data")
+    );
+
     for route in ["report", "report?format=csv"] {
         let body = get(route).await.body;
         assert!(body.contains("docs") && !body.contains("1e5"), "{body}");
@@ -180,6 +204,69 @@ async fn assert_restricted(rig: &Rig) {
     ] {
         assert_eq!(get(route).await.status, 403, "{route}");
     }
+}
+
+/// The first outage is from 04:00 to 06:00 UTC on the 5th. Honolulu is always 10 hours behind UTC.
+async fn assert_dates_and_zones(rig: &Rig, month: &str) {
+    let (day, zone) = (format!("{month}-04"), "Pacific/Honolulu");
+    let report = rig
+        .get(&format!("report?from={day}&to={day}&time_zone={zone}"))
+        .await;
+    assert_eq!(report["from"], format!("{month}-04T10:00:00Z"));
+    assert_eq!(report["to"], format!("{month}-05T10:00:00Z"));
+    assert_eq!(report["monitors"][0]["outage_seconds"], 7200);
+
+    let report = rig
+        .get(&format!("report?month={month}&time_zone={zone}"))
+        .await;
+    assert_eq!(report["from"], format!("{month}-01T10:00:00Z"));
+    let text = rig
+        .parallax(&format!(
+            "report --since {day} --until {day} --time-zone {zone}"
+        ))
+        .await;
+    assert!(text.contains(&format!("{day}T18:00:00-10:00")), "{text}");
+
+    let history = rig
+        .get(&format!("monitors/docs/history?from={day}&to={day}"))
+        .await;
+    assert_eq!(history["to"], format!("{month}-05T00:00:00Z"));
+
+    let export = format!("export docs --of evidence --since {month}-01 --until {month}-01");
+    let output = rig.command(&export).output().await.unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && error.contains("have expired"),
+        "{error}"
+    );
+}
+
+async fn assert_deleted_monitor_is_reported(rig: &Rig, month: &str) {
+    let response = rig.call("DELETE", "monitors/1e5", &Value::Null).await;
+    assert!(response.status < 300, "{}", response.body);
+
+    let has_note = |report: &Value| {
+        report["monitors"][0]["notes"]
+            .to_string()
+            .contains("was deleted")
+    };
+    for selection in ["", "&monitor=1e5"] {
+        let report = rig
+            .until(&format!("report?month={month}{selection}"), 30, has_note)
+            .await;
+        assert_eq!(report["monitors"][0]["monitor"], "1e5");
+        assert_eq!(report["monitors"][0]["uptime_percent"], 99.0);
+    }
+    let earlier = rig.get("report?month=2020-01").await;
+    assert_eq!(earlier["monitors"][0]["monitor"], "docs");
+
+    let rows = rig
+        .parallax(&format!(
+            "export 1e5 --of days --since {month}-02 --until {month}-02"
+        ))
+        .await;
+    assert_eq!(rows.lines().count(), 2, "{rows}");
+    assert_eq!(rig.get("monitors/1e5/evidence").await["records"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -207,6 +294,7 @@ async fn report_equals_the_calculation_and_the_status_page_on_both_stores() {
     );
     assert_figures(&rig, &month, first.days_in_month()).await;
     assert_restricted(&rig).await;
+    assert_dates_and_zones(&rig, &month).await;
 
     assert!(
         rig.parallax(&format!("report 1e5 --month {month} -o csv"))
@@ -229,10 +317,11 @@ async fn report_equals_the_calculation_and_the_status_page_on_both_stores() {
         (&json!("maintenance"), &json!(true))
     );
 
-    let Some(server) = Server::start_or_skip() else {
-        return;
-    };
-    run_offline(&mut rig, &["import", "--database-url", &server.url()]).await;
-    restart(&mut rig, Some(&server.url())).await;
-    assert_figures(&rig, &month, first.days_in_month()).await;
+    let server = Server::start_or_skip();
+    if let Some(server) = &server {
+        run_offline(&mut rig, &["import", "--database-url", &server.url()]).await;
+        restart(&mut rig, Some(&server.url())).await;
+        assert_figures(&rig, &month, first.days_in_month()).await;
+    }
+    assert_deleted_monitor_is_reported(&rig, &month).await;
 }

@@ -136,12 +136,13 @@ pub(super) fn one_of<T: Copy + Default + Send + Sync + 'static, const N: usize>(
 
 impl ListArgs {
     pub(super) fn request(&self, path: &str) -> Request {
-        let time = |when: TimeArg| when.resolve(telemetry::clock::wall()).to_string();
+        let now = telemetry::clock::wall();
+        let (from, to) = TimeArg::period(self.since, self.until, now, &jiff::tz::TimeZone::UTC);
         let monitor = self.name.as_ref().or(self.monitor.as_ref());
         let params = [
             ("monitor", monitor.map(MonitorId::to_string)),
-            ("from", self.since.map(time)),
-            ("to", self.until.map(time)),
+            ("from", from.map(|time| time.to_string())),
+            ("to", to.map(|time| time.to_string())),
             ("limit", Some(self.limit.to_string())),
             ("after", self.after.map(|id| id.to_string())),
         ];

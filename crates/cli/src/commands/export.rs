@@ -8,10 +8,12 @@ mod sink;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use api_types::evidence::EvidencePage;
+use api_types::Time;
 use api_types::history::History;
+use api_types::internal::RetainedEvidence;
 use clap::{Args, ValueEnum as _};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -124,6 +126,11 @@ pub(crate) enum Error {
     /// The file's extension selects Parquet, but the `parquet` feature is disabled.
     #[error("--output: this build does not support Parquet; choose a .csv or .ndjson file")]
     NoParquet,
+    /// The whole period is older than the retention of single results.
+    #[error(
+        "--since: the results before {0:.0} have expired; use a later period, or --of hours or --of days"
+    )]
+    Expired(Time),
     /// The file cannot be written.
     #[error("--output {}: {error}; choose a file in an existing, writable directory", path.display())]
     File {
@@ -137,7 +144,7 @@ impl Error {
         match self {
             Self::Api(error) => error.exit_code(),
             Self::Definitions(error) => error.exit_code(),
-            Self::NoFile | Self::NoParquet | Self::File { .. } => exit::CONFIG,
+            Self::NoFile | Self::NoParquet | Self::Expired(_) | Self::File { .. } => exit::CONFIG,
         }
     }
 }
@@ -148,7 +155,7 @@ struct RawHistory {
     points: Vec<Map<String, Value>>,
 }
 
-/// The records of an [`EvidencePage`] as they were received, including unknown fields.
+/// The records of a [`RetainedEvidence`] as they were received, including unknown fields.
 #[derive(Deserialize)]
 struct RawEvidence {
     records: Vec<Value>,
@@ -167,8 +174,8 @@ pub(crate) async fn export(args: ExportArgs) -> Result<(), Error> {
         return Ok(monitor::export::export_all(&args.api, args.output.as_deref(), format).await?);
     }
     let now = telemetry::clock::wall();
-    let from = args.since.resolve(now);
-    let to = args.until.map_or(now, |when| when.resolve(now));
+    let (from, to) = TimeArg::period(Some(args.since), args.until, now, &TimeZone::UTC);
+    let range = from.unwrap_or(now)..to.unwrap_or(now);
     let is_evidence = args.of.step().is_none();
     let path = args.output.as_deref();
     let format = match (args.format, path) {
@@ -186,8 +193,8 @@ pub(crate) async fn export(args: ExportArgs) -> Result<(), Error> {
     }
     let mut sink = Sink::open(path, format, is_evidence)?;
     match args.of.step() {
-        Some((step, seconds)) => rollups(&args, from..to, step, seconds, &mut sink).await?,
-        None => evidence(&args, from..to, &mut sink).await?,
+        Some((step, seconds)) => rollups(&args, range, step, seconds, &mut sink).await?,
+        None => evidence(&args, range, &mut sink).await?,
     }
     sink.finish()
 }
@@ -239,18 +246,30 @@ async fn evidence(
         ("from", range.start.to_string()),
         ("to", range.end.to_string()),
     ];
-    loop {
+    let mut has_records = false;
+    let expired_before = loop {
         let response = fetch(args, "/evidence", &query).await?;
-        let EvidencePage { next, .. } = response.parse()?;
+        let retained: RetainedEvidence = response.parse()?;
         for record in response.parse::<RawEvidence>()?.records {
             sink.write(&record)?;
+            has_records = true;
         }
-        let Some(next) = next else {
-            return Ok(());
+        let Some(next) = retained.page.next else {
+            break retained.expired_before;
         };
         query.truncate(2);
         query.push(("after", next));
+    };
+
+    if let Some(oldest) = expired_before {
+        if !has_records && range.end <= oldest.0 {
+            return Err(Error::Expired(oldest));
+        }
+        style::eprint(&format!(
+            "warning: the results before {oldest:.0} have expired\n"
+        ));
     }
+    Ok(())
 }
 
 async fn fetch(

@@ -4,6 +4,8 @@ use api_types::Time;
 use api_types::history::{History, HistoryLatency, HistorySummary};
 use api_types::internal::{ObservedHistory, observed_words};
 use clap::Args;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::api::{Error, Options, Request, monitor_path, with_query};
@@ -46,12 +48,9 @@ enum Output {
 /// Runs `parallax history`.
 pub(crate) async fn history(args: HistoryArgs) -> Result<(), Error> {
     let now = telemetry::clock::wall();
-    let mut query = Vec::new();
-    query.extend(
-        args.since
-            .map(|when| ("from", when.resolve(now).to_string())),
-    );
-    query.extend(args.until.map(|when| ("to", when.resolve(now).to_string())));
+    let (from, to) = TimeArg::period(args.since, args.until, now, &TimeZone::UTC);
+    let mut query = Vec::from_iter(from.map(|time| ("from", time.to_string())));
+    query.extend(to.map(|time| ("to", time.to_string())));
     query.extend(args.step.map(|step| ("step", step)));
     query.extend(args.region.map(|region| ("region", region)));
     let path = with_query(&monitor_path(&args.monitor, "/history"), &query);
@@ -63,12 +62,27 @@ pub(crate) async fn history(args: HistoryArgs) -> Result<(), Error> {
     style::print(&output)?;
 
     // Scripts read the total from the last line of stdout.
-    if args.output == Output::Text
-        && let Some(note) = note(&response.parse()?)
-    {
-        style::eprint(&format!("note: {note}\n"));
+    if args.output == Output::Text {
+        let observed: ObservedHistory = response.parse()?;
+        let widening = widening(&observed.history, from, to.filter(|to| *to < now));
+        for note in widening.into_iter().chain(note(&observed)) {
+            style::eprint(&format!("note: {note}\n"));
+        }
     }
     Ok(())
+}
+
+/// States the period of the total, if it is wider than the one that was requested.
+fn widening(history: &History, from: Option<Timestamp>, to: Option<Timestamp>) -> Option<String> {
+    let is_wider =
+        from.is_some_and(|from| history.from.0 < from) || to.is_some_and(|to| history.to.0 > to);
+    (is_wider && !history.points.is_empty()).then(|| {
+        format!(
+            "the total covers {} to {}, because each row is a whole step; use a smaller --step or `parallax report`",
+            minute(history.from),
+            minute(history.to)
+        )
+    })
 }
 
 fn note(observed: &ObservedHistory) -> Option<String> {
@@ -205,5 +219,25 @@ mod tests {
             super::render(&sample::parse(&history)),
             "no results from 2027-01-07T18:30:00Z to 2027-01-08T18:45:00Z\n"
         );
+    }
+
+    #[test]
+    fn states_a_period_that_is_wider_than_the_request() {
+        let mut history = sample::response("monitors/docs/history");
+        let mut point = history["total"].clone();
+        point["at"] = history["from"].clone();
+        history["points"] = json!([point]);
+        let history = sample::parse(&history);
+        let note =
+            |from: &str, to: &str| super::widening(&history, from.parse().ok(), to.parse().ok());
+
+        assert_eq!(note("2027-01-07T18:30Z", "2027-01-08T18:45Z"), None);
+        for (from, to) in [("2027-01-07T18:31Z", ""), ("", "2027-01-08T18:44Z")] {
+            assert!(
+                note(from, to)
+                    .unwrap()
+                    .contains("2027-01-07 18:30Z to 2027-01-08 18:45Z")
+            );
+        }
     }
 }

@@ -1,39 +1,68 @@
 //! `parallax report`: shows the uptime, outages and latency of monitors in a period.
 
-use api_types::internal::{MonitorReport, UptimeReport, observed_words};
+use api_types::Time;
+use api_types::internal::{MonitorReport, Outage, UptimeReport, observed_words, time_zone};
 use clap::Args;
+use jiff::tz::TimeZone;
 use model::internal::short_duration;
 
 use crate::api::{Error, Options, Request, with_query};
-use crate::table::{millis, optional, prose, seconds, table, text};
+use crate::table::{join, millis, optional, prose, seconds, table, text};
 use crate::time_arg::TimeArg;
 use crate::{output, style, wrap};
 
-const TOTALS: [&str; 7] = [
+const TOTALS: [&str; 9] = [
     "MONITOR",
     "UPTIME",
+    "PROBE SUCCESS",
     "OBSERVED",
     "OUTAGES",
     "DOWN",
+    "DEGRADED",
     "MAINTENANCE",
     "UPTIME BEFORE",
 ];
+const SLOS: [&str; 5] = ["MONITOR", "SLO", "OBJECTIVE", "ACHIEVED", "RESULT"];
+const OUTAGES: [&str; 4] = ["MONITOR", "OUTAGE BEGAN", "DURATION", "AFFECTED"];
+const REGIONS: [&str; 8] = [
+    "MONITOR",
+    "REGION",
+    "AVAILABILITY",
+    "PROBE SUCCESS",
+    "P50",
+    "P95",
+    "P50 BEFORE",
+    "P95 BEFORE",
+];
+const CORRECTIONS: [&str; 6] = [
+    "MONITOR",
+    "CORRECTED FROM",
+    "DURATION",
+    "COUNTS AS",
+    "AUTHOR",
+    "REASON",
+];
+const EXPLANATION: &str = "Uptime leaves out maintenance and unobserved time. It loses the whole of an outage for \
+all users, and the failed share of a time with errors. Probe success also loses rare errors.\n";
 
 /// Arguments of `parallax report`.
 #[derive(Debug, Args)]
 pub(crate) struct ReportArgs {
-    /// Names of the monitors [default: all]
+    /// Names of the monitors, which may have been deleted [default: all]
     #[arg(value_name = "MONITOR")]
     monitors: Vec<String>,
-    /// The month in UTC [default: the current month]
+    /// The month [default: the current month]
     #[arg(long, value_name = "YYYY-MM", conflicts_with_all = ["since", "until"])]
     month: Option<String>,
-    /// Start of the period: an age such as 7d, a date (in UTC) or a timestamp
+    /// Start of the period: an age such as 7d, a date or a timestamp
     #[arg(long, value_name = "WHEN")]
     since: Option<TimeArg>,
-    /// End of the period [default: now]
+    /// End of the period. A date is not included, unless it is also --since [default: now]
     #[arg(long, value_name = "WHEN", requires = "since")]
     until: Option<TimeArg>,
+    /// Time zone of the month, the dates and the output, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE", value_parser = time_zone)]
+    time_zone: Option<TimeZone>,
     /// Output format
     #[arg(long, short, alias = "format", default_value = "text")]
     output: Output,
@@ -55,14 +84,12 @@ pub(crate) async fn report(args: ReportArgs) -> Result<(), Error> {
     let mut query = Vec::from_iter(args.monitors.into_iter().map(|name| ("monitor", name)));
     query.push(("limit", "250".to_owned()));
     query.extend(args.month.map(|month| ("month", month)));
-    if let Some(since) = args.since {
-        query.push(("from", since.resolve(now).to_string()));
-        query.push((
-            "to",
-            args.until
-                .map_or(now, |until| until.resolve(now))
-                .to_string(),
-        ));
+    let zone_name = args.time_zone.as_ref().and_then(TimeZone::iana_name);
+    query.extend(zone_name.map(|name| ("time_zone", name.to_owned())));
+    let zone = args.time_zone.unwrap_or(TimeZone::UTC);
+    if let (Some(from), to) = TimeArg::period(args.since, args.until, now, &zone) {
+        query.push(("from", from.to_string()));
+        query.push(("to", to.unwrap_or(now).to_string()));
     }
 
     let path = with_query("/api/v1/report", &query);
@@ -82,7 +109,7 @@ pub(crate) async fn report(args: ReportArgs) -> Result<(), Error> {
         Output::Csv => report
             .to_csv()
             .lines()
-            .map(|line| prose(line) + "\r\n")
+            .map(|line| model::text::line(line, usize::MAX) + "\r\n")
             .collect(),
     })?)
 }
@@ -93,45 +120,32 @@ fn render(report: &UptimeReport) -> String {
     }
 
     let mut totals = vec![TOTALS.map(str::to_owned)];
-    let mut outages = vec![["MONITOR", "OUTAGE BEGAN", "DURATION", "AFFECTED"].map(str::to_owned)];
-    let mut latencies = vec![
-        [
-            "MONITOR",
-            "REGION",
-            "P50",
-            "P95",
-            "P50 BEFORE",
-            "P95 BEFORE",
-        ]
-        .map(str::to_owned),
-    ];
-    let mut notes =
-        "Uptime leaves out maintenance and unobserved time. Only outages for all users lower it.\n"
-            .to_owned();
+    let mut slos = vec![SLOS.map(str::to_owned)];
+    let mut outages = vec![OUTAGES.map(str::to_owned)];
+    let mut regions = vec![REGIONS.map(str::to_owned)];
+    let mut corrections = vec![CORRECTIONS.map(str::to_owned)];
+    let mut notes = EXPLANATION.to_owned();
     for monitor in &report.monitors {
         let name = || text(&monitor.monitor);
         totals.push(total(monitor));
+        slos.extend(slo_rows(monitor));
+        regions.extend(region_rows(monitor));
         outages.extend(monitor.outages.iter().map(|outage| {
             [
                 name(),
-                seconds(outage.from),
-                short_duration(outage.to.0.duration_since(outage.from.0).as_secs()),
-                text(if outage.is_partial {
-                    "some users"
-                } else {
-                    "all users"
-                }),
+                local(report, outage.from),
+                length(outage.from, outage.to),
+                affected(outage),
             ]
         }));
-        latencies.extend(monitor.regions.iter().map(|region| {
-            let [p50, p95, previous_p50, previous_p95] = region.percentiles().map(millis);
+        corrections.extend(monitor.corrections.iter().map(|correction| {
             [
                 name(),
-                text(&region.region),
-                p50,
-                p95,
-                previous_p50,
-                previous_p95,
+                local(report, correction.from),
+                length(correction.from, correction.to),
+                text(correction.kind.as_str()),
+                text(&correction.author),
+                prose(&correction.reason),
             ]
         }));
         notes.extend(
@@ -142,28 +156,83 @@ fn render(report: &UptimeReport) -> String {
         );
     }
 
-    let mut sections = vec![
-        format!("{} to {}\n", seconds(report.from), seconds(report.to)),
-        table(&totals),
-    ];
+    let period = [report.from, report.to].map(|time| local(report, time));
+    let mut sections = vec![period.join(" to ") + "\n", table(&totals)];
+    sections.extend((slos.len() > 1).then(|| table(&slos)));
     sections.extend((outages.len() > 1).then(|| table(&outages)));
-    sections.extend((latencies.len() > 1).then(|| table(&latencies)));
+    sections.extend((regions.len() > 1).then(|| table(&regions)));
+    sections.extend((corrections.len() > 1).then(|| table(&corrections)));
     sections.push(wrap::paragraphs(&notes));
     sections.join("\n")
 }
 
-fn total(monitor: &MonitorReport) -> [String; 7] {
+/// Formats a time in the report's time zone.
+fn local(report: &UptimeReport, time: Time) -> String {
+    match report.time_zone {
+        Some(_) => report.local(time).strftime("%FT%T%:z").to_string(),
+        None => seconds(time),
+    }
+}
+
+fn length(from: Time, to: Time) -> String {
+    short_duration(to.0.duration_since(from.0).as_secs())
+}
+
+fn percent(value: Option<f64>) -> String {
+    value.map_or_else(|| "no data".to_owned(), |value| format!("{value:.2}%"))
+}
+
+fn affected(outage: &Outage) -> String {
+    if !outage.is_partial {
+        "all users".to_owned()
+    } else if outage.regions.is_empty() {
+        "some users".to_owned()
+    } else {
+        format!("some users: {}", join(&outage.regions, ", "))
+    }
+}
+
+fn slo_rows(monitor: &MonitorReport) -> impl Iterator<Item = [String; 5]> {
+    monitor.slos.iter().map(|slo| {
+        let mark = if slo.estimated { " (estimated)" } else { "" };
+        [
+            text(&monitor.monitor),
+            text(&slo.name),
+            format!("{}%", slo.objective),
+            optional(slo.indicator.map(|indicator| format!("{indicator}%{mark}"))),
+            text(slo.outcome()),
+        ]
+    })
+}
+
+fn region_rows(monitor: &MonitorReport) -> impl Iterator<Item = [String; 8]> {
+    monitor.regions.iter().map(|region| {
+        let [p50, p95, previous_p50, previous_p95] = region.percentiles().map(millis);
+        [
+            text(&monitor.monitor),
+            text(&region.region),
+            percent(region.availability_percent),
+            percent(region.probe_success_percent),
+            p50,
+            p95,
+            previous_p50,
+            previous_p95,
+        ]
+    })
+}
+
+fn total(monitor: &MonitorReport) -> [String; 9] {
     let (current, previous) = (&monitor.current, &monitor.previous);
     let duration =
         |seconds: u64| optional((seconds > 0).then(|| short_duration(seconds.cast_signed())));
     [
         text(&monitor.monitor),
-        current
-            .uptime_percent
-            .map_or_else(|| "no data".to_owned(), |uptime| format!("{uptime:.2}%")),
+        percent(current.uptime_percent),
+        percent(monitor.probe_success_percent),
         format!("{:.2}%", current.observed_percent),
         text(monitor.full_outages()),
         duration(current.outage_seconds),
+        duration(current.degraded_seconds),
         duration(current.maintenance_seconds),
         optional(previous.uptime_percent.map(|uptime| {
             format!(

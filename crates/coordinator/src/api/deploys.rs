@@ -236,7 +236,7 @@ fn number(noun: &str, id: &str) -> Result<u64, Problem> {
 }
 
 fn filter(query: &Query) -> Result<RecordFilter, Problem> {
-    let (from_ms, to_ms) = query.period_ms()?;
+    let (from_ms, to_ms) = query.period_ms(&jiff::tz::TimeZone::UTC)?;
     let monitor = query.get("monitor").map(parse_id).transpose()?;
     Ok(RecordFilter {
         monitor: monitor.map(|monitor| monitor.to_string()),

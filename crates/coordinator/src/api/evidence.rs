@@ -2,20 +2,25 @@
 
 use api_types::Time;
 use api_types::evidence::{EvidencePage, EvidenceRecord, PhaseTiming};
+use api_types::internal::RetainedEvidence;
+use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
-use model::{Monitor, TraceId};
+use jiff::tz::TimeZone;
+use model::TraceId;
 use prost::Message as _;
 use rpc::internal::v1::record::Kind;
 use rpc::internal::{convert, v1};
-use store::{EvidenceKey, History as _, Kept, PIECE_MS, Store as _};
+use store::{EvidenceKey, History as _, Kept, PIECE_MS};
 
 use super::Shared;
+use super::history::subject::Subject;
+use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::{Query, invalid_query};
 use crate::base::clock::unix_ms;
-use crate::history::rollups::TimestampResolver;
+use crate::history::rollups::{TimestampResolver, by_age};
 
 /// A page ends with the batch that brings it to this many records.
 const MAX_RECORDS: usize = 1000;
@@ -27,18 +32,22 @@ const BATCHES_PER_READ: usize = 100;
 
 pub(super) async fn list(
     State(state): Shared,
+    Extension(caller): Extension<Caller>,
     Id(id): Id,
     query: Result<Query, Problem>,
 ) -> Result<Response, Problem> {
-    let monitor = state.store.monitor(&parse_id(&id)?).await?;
-    let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
+    let subject = Subject::find(&state, &caller, parse_id(&id)?).await?;
+    let subject = subject.ok_or_else(|| Problem::no_monitor(&id))?;
     let query = query?;
     let now = unix_ms(telemetry::clock::wall());
-    let from = query.time("from")?.map_or(0, unix_ms);
-    let to = query.time("to")?.map_or(u64::MAX, unix_ms);
+    let retention = u64::from(state.evidence.rollups.retention.evidence_hours) * PIECE_MS;
+    let retained_from = (now - now % PIECE_MS).saturating_sub(retention);
+    let (from, to) = query.period(&TimeZone::UTC)?;
+    let has_expired = from.is_some_and(|from| unix_ms(from) < retained_from);
+    let from = from.map_or(0, unix_ms).max(subject.visible_from);
+    let to = to.map_or(u64::MAX, unix_ms);
     // A result is received after its probe starts, so hours before `from` can be skipped.
-    let retention_hours = u64::from(state.evidence.rollups.retention.evidence_hours) + 1;
-    let oldest = from.max(now.saturating_sub(retention_hours * PIECE_MS));
+    let oldest = from.max(retained_from.saturating_sub(PIECE_MS));
     let mut cursor = Cursor {
         hour: EvidenceKey::hour_of(oldest),
         position: 0,
@@ -51,7 +60,7 @@ pub(super) async fn list(
     let mut records = Vec::new();
     let mut batches = 0;
     while cursor.hour <= last && records.len() < MAX_RECORDS && batches < MAX_BATCHES {
-        let shard = monitor.id.shard();
+        let shard = subject.id.shard();
         let page = state
             .store
             .lane_evidence(cursor.hour, shard, cursor.position, BATCHES_PER_READ);
@@ -66,7 +75,7 @@ pub(super) async fn list(
         let mut position = end.key.position;
         for batch in &page {
             batches += 1;
-            add_records(&mut records, &mut timestamps, &monitor, batch, from..to).await?;
+            add_records(&mut records, &mut timestamps, &subject, batch, from..to).await?;
             if records.len() >= MAX_RECORDS {
                 position = batch.key.position;
                 break;
@@ -80,7 +89,12 @@ pub(super) async fn list(
         records,
         next: (cursor.hour <= last).then(|| format!("{}.{}", cursor.hour, cursor.position)),
     };
-    Ok(axum::Json(page).into_response())
+    let expired_before = has_expired.then(|| Time::from_unix_ms(retained_from));
+    Ok(axum::Json(RetainedEvidence {
+        page,
+        expired_before,
+    })
+    .into_response())
 }
 
 /// A read position in the shard that holds a monitor's evidence.
@@ -106,11 +120,12 @@ impl Cursor {
     }
 }
 
-/// Appends the records of a batch that belong to `monitor` and fall within `time`.
+/// Appends the records of a batch that belong to `subject` and fall within `time`. A deleted monitor has
+/// no schedule, so a record that only its slot could date gets the time of its arrival.
 async fn add_records(
     records: &mut Vec<EvidenceRecord>,
     timestamps: &mut TimestampResolver<'_>,
-    monitor: &Monitor,
+    subject: &Subject,
     batch: &Kept,
     time: std::ops::Range<u64>,
 ) -> Result<(), Problem> {
@@ -120,20 +135,28 @@ async fn add_records(
         };
         let boot = record.other_boot_id;
         let from = &batch.provenance;
-        let is_selected = |name: &str| name == monitor.id.as_str();
+        let is_selected = |name: &str| name == subject.id.as_str();
         let (at, converted) = match record.kind {
             Some(Kind::Outcome(outcome)) => {
                 if !is_selected(&outcome.monitor_id) {
                     continue;
                 }
-                let at = timestamps.outcome(from, &boot, monitor, &outcome).await?;
+                let at = match &subject.monitor {
+                    Some(monitor) => timestamps.outcome(from, &boot, monitor, &outcome).await?,
+                    None => {
+                        by_age(from, &boot, outcome.started_at_us).unwrap_or(from.received_at_ms)
+                    }
+                };
                 (at, probe_record(batch, at, outcome))
             }
             Some(Kind::Missed(missed)) => {
                 if !is_selected(&missed.monitor_id) {
                     continue;
                 }
-                let at = timestamps.missed(from, &boot, monitor, &missed).await?;
+                let at = match &subject.monitor {
+                    Some(monitor) => timestamps.missed(from, &boot, monitor, &missed).await?,
+                    None => from.received_at_ms,
+                };
                 (at, missed_record(batch, at, &missed))
             }
             Some(

@@ -2,6 +2,7 @@
 
 mod hint;
 mod params;
+pub(super) mod subject;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,12 +16,9 @@ use api_types::internal::{AddedField, ObservedHistory, ToolHistory};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
-use model::MonitorId;
-use model::monitor::Timeout;
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use store::{DynStore, History as _, Store as _};
-use verdict::internal::AccessHistory;
-use window::internal::uptime;
+use store::{DynStore, History as _};
 use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
 
 use super::Shared;
@@ -29,11 +27,10 @@ use super::monitors::parse_id;
 use super::problem::{Id, Problem};
 use super::query::{Query, invalid_query};
 use crate::base::clock::unix_ms;
-use crate::credentials::lapses::Lapses;
-use crate::history::grades::{excuse_block, graded, is_served};
 use crate::history::tools::ToolReader;
 use crate::record::Audience;
 use params::HistoryQuery;
+use subject::Subject;
 
 pub(super) async fn history(
     State(state): Shared,
@@ -42,13 +39,10 @@ pub(super) async fn history(
     by_region: Option<Extension<ByRegion>>,
     query: Result<Query, Problem>,
 ) -> Result<Response, Problem> {
-    let monitor = parse_id(&id)?;
-    let known = state.store.monitor(&monitor).await?;
-    let spec = known.ok_or_else(|| Problem::no_monitor(&id))?.spec;
-    let interval = state.scheduling.budgets.interval(&monitor);
-    let interval = interval.unwrap_or_else(|| spec.interval.duration());
+    let subject = Subject::find(&state, &caller, parse_id(&id)?).await?;
+    let subject = subject.ok_or_else(|| Problem::no_monitor(&id))?;
     let summary = |rollup, graded| HistorySummary {
-        uptime: uptime(graded, interval, spec.timeout(Timeout::Total).duration()),
+        uptime: subject.grading.success(graded),
         ..summary(rollup)
     };
     let now = telemetry::clock::wall();
@@ -62,14 +56,12 @@ pub(super) async fn history(
     // A pass that ends while the rollups are read is not fully included.
     let as_of = state.evidence.rollups.as_of_ms().map(Time::from_unix_ms);
     let mut aggregate = Aggregate {
-        access: state.features.incidents.access_history(monitor.as_str()),
-        lapses: state.monitors.credentials.lapses(&monitor, unix_ms(now)),
         by_region: by_region.map(|_| BTreeMap::new()),
         ..Aggregate::default()
     };
     for (level, part) in query.cover.clone() {
         aggregate
-            .read(&state.store, &monitor, &query, level, part)
+            .read(&state.store, &subject, &query, level, part)
             .await?;
     }
     let points = aggregate.points.iter().map(|(at, rollup)| HistoryPoint {
@@ -94,7 +86,7 @@ pub(super) async fn history(
         .features
         .record
         .availability(
-            &monitor,
+            &subject.id,
             [period],
             Audience::of_key(caller.monitors.as_ref()),
         )
@@ -126,18 +118,17 @@ fn add_p95(summary: &mut Value, rollup: &Rollup) {
 
 pub(super) async fn tool_latency(
     State(state): Shared,
+    Extension(caller): Extension<Caller>,
     Id(id): Id,
     query: Query,
 ) -> Result<axum::Json<ToolHistory>, Problem> {
-    let monitor = parse_id(&id)?;
-    let known = state.store.monitor(&monitor).await?;
-    known.ok_or_else(|| Problem::no_monitor(&id))?;
+    let subject = Subject::find(&state, &caller, parse_id(&id)?).await?;
+    let subject = subject.ok_or_else(|| Problem::no_monitor(&id))?;
 
     let now = unix_ms(telemetry::clock::wall());
-    let to = query.time("to")?.map_or(now, unix_ms).min(now);
-    let from = query
-        .time("from")?
-        .map_or(to.saturating_sub(store::PIECE_MS), unix_ms);
+    let (from, to) = query.period(&TimeZone::UTC)?;
+    let to = to.map_or(now, unix_ms).min(now);
+    let from = from.map_or(to.saturating_sub(store::PIECE_MS), unix_ms);
     if from >= to {
         return Err(invalid_query(
             "from: must be in the past and earlier than `to`",
@@ -146,7 +137,8 @@ pub(super) async fn tool_latency(
 
     let reader = ToolReader {
         store: &state.store,
-        monitor: &monitor,
+        monitor: &subject.id,
+        visible_from: subject.visible_from,
         retention_hours: state.evidence.rollups.retention.evidence_hours,
     };
     let current = reader.read(from..to).await?;
@@ -165,9 +157,6 @@ pub(crate) struct Aggregate {
     /// Keyed by the start of the interval, in seconds since the Unix epoch.
     pub(crate) points: BTreeMap<u64, Rollup>,
     pub(crate) total: Rollup,
-    access: AccessHistory,
-    /// `None` unless the coordinator obtains the monitor's tokens.
-    lapses: Option<Lapses>,
     /// The points and the total as they count towards probe success.
     graded_points: BTreeMap<u64, Rollup>,
     graded_total: Rollup,
@@ -176,22 +165,11 @@ pub(crate) struct Aggregate {
 }
 
 impl Aggregate {
-    /// Adds each region's graded rollup of one period to a point and to the total.
-    fn add_graded(&mut self, point: u64, mut regions: Vec<Rollup>) {
-        if regions.iter().any(is_served) {
-            regions.iter_mut().for_each(excuse_block);
-        }
-        for graded in &regions {
-            self.graded_total.merge(graded);
-            self.graded_points.entry(point).or_default().merge(graded);
-        }
-    }
-
     /// Merges the rollups of one level within `part`. Yields to other tasks between store reads.
     async fn read(
         &mut self,
         store: &DynStore,
-        monitor: &MonitorId,
+        subject: &Subject,
         query: &HistoryQuery,
         level: Level,
         part: Range<u64>,
@@ -202,7 +180,10 @@ impl Aggregate {
             let piece_ends = at - at % level.piece_seconds() + level.piece_seconds();
             let end = piece_ends.min(part.end);
             let mut periods = BTreeMap::<u64, Vec<Rollup>>::new();
-            for (key, mut rollup) in store.rollups(level, monitor, at, end).await? {
+            for (key, mut rollup) in store.rollups(level, &subject.id, at, end).await? {
+                if key.begin * 1000 < subject.visible_from {
+                    continue;
+                }
                 // Rollups from release 0.1.0 have the region as it was typed.
                 let region = key.region.to_ascii_lowercase();
                 let only = query.region.as_ref();
@@ -217,19 +198,22 @@ impl Aggregate {
                 self.total.merge(&rollup);
                 let begin = key.begin - key.begin % query.step;
                 self.points.entry(begin).or_default().merge(&rollup);
-                let period = key.begin * 1000..now_ms.min((key.begin + level.seconds()) * 1000);
-                let mut graded = graded(&rollup, &period, &self.access);
-                if let Some(lapses) = &self.lapses {
-                    lapses.excuse(&mut graded, &period);
-                }
-                periods.entry(key.begin).or_default().push(graded);
                 if let Some(regions) = &mut self.by_region {
                     let points = regions.entry(region).or_default();
                     points.entry(begin).or_default().merge(&rollup);
                 }
+                periods.entry(key.begin).or_default().push(rollup);
             }
             for (begin, regions) in periods {
-                self.add_graded(begin - begin % query.step, regions);
+                let period = begin * 1000..now_ms.min((begin + level.seconds()) * 1000);
+                let point = self
+                    .graded_points
+                    .entry(begin - begin % query.step)
+                    .or_default();
+                for graded in subject.grading.grade(regions.iter(), &period) {
+                    self.graded_total.merge(&graded);
+                    point.merge(&graded);
+                }
             }
             tokio::task::yield_now().await;
             at = end;

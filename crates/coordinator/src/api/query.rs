@@ -4,10 +4,12 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_types::internal::DateOrTime;
 use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::policy::Matched;
@@ -170,12 +172,25 @@ impl Query {
         self.value(name, |it| it.parse().map_err(|_| quoted(it, fault)))
     }
 
-    /// Returns `from` and `to` in milliseconds since the Unix epoch. They must be in that order.
-    pub(super) fn period_ms(&self) -> Result<(Option<u64>, Option<u64>), Problem> {
-        let (from, to) = (
-            self.time("from")?.map(unix_ms),
-            self.time("to")?.map(unix_ms),
-        );
+    /// Returns `from` and `to`. Each is a timestamp, or a date in `zone`.
+    pub(super) fn period(
+        &self,
+        zone: &TimeZone,
+    ) -> Result<(Option<Timestamp>, Option<Timestamp>), Problem> {
+        let fault = "is not an RFC 3339 timestamp, such as 2026-12-24T22:00:00Z, or a date";
+        let parse = |text: &str| text.parse::<DateOrTime>().map_err(|_| quoted(text, fault));
+        let from = self.value("from", parse)?;
+        let to = self.value("to", parse)?;
+        Ok((
+            from.map(|from| from.start(zone)),
+            to.map(|to| to.end(from, zone)),
+        ))
+    }
+
+    /// Like [`Self::period`], in milliseconds since the Unix epoch. The ends must be in order.
+    pub(super) fn period_ms(&self, zone: &TimeZone) -> Result<(Option<u64>, Option<u64>), Problem> {
+        let (from, to) = self.period(zone)?;
+        let (from, to) = (from.map(unix_ms), to.map(unix_ms));
         if from.zip(to).is_some_and(|(from, to)| from > to) {
             return Err(self.invalid("from: must not be later than `to`"));
         }

@@ -1,21 +1,22 @@
 //! The handlers for uptime reports, past states and bug reports.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::Time;
 use api_types::health::DescribedSettings;
-use api_types::internal::{PastStatus, UptimeReport};
+use api_types::internal::{MonitorReport, PastStatus, UptimeReport, time_zone};
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use http::header;
+use jiff::tz::TimeZone;
 use model::{MonitorId, Period};
 use slo::Month;
 use store::Store as _;
 use verdict::Ms;
 
+use super::history::subject::Subject;
 use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
@@ -25,7 +26,7 @@ use super::{Shared, slos};
 use crate::base::clock::{duration_ms, unix_ms};
 use crate::record::Audience;
 use crate::reports::past_status::PastReader;
-use crate::reports::uptime::{Periods, UptimeReader};
+use crate::reports::uptime::{Periods, Reading, UptimeReader};
 use crate::state::AppState;
 
 const MAX_PERIOD: Ms = 400 * 86_400_000;
@@ -41,14 +42,22 @@ pub(super) async fn uptime(
     query: Query,
 ) -> Result<Response, Problem> {
     let now = unix_ms(telemetry::clock::wall());
-    let periods = periods(&query, now)?;
+    let zone = query.value("time_zone", time_zone)?;
+    let periods = periods(&query, zone.as_ref().unwrap_or(&TimeZone::UTC), now)?;
     let is_csv = slos::is_csv(&query)?.unwrap_or(false);
     let limit = if is_csv {
         usize::MAX
     } else {
         query.limit()?.unwrap_or(DEFAULT_LIMIT)
     };
-    let names = select(&state, &caller, &query, limit.saturating_add(1))?;
+    let names = select(
+        &state,
+        &caller,
+        &query,
+        periods.current.start,
+        limit.saturating_add(1),
+    )
+    .await?;
 
     let mut report = UptimeReport {
         from: Time::from_unix_ms(periods.current.start),
@@ -56,23 +65,25 @@ pub(super) async fn uptime(
         previous_from: Time::from_unix_ms(periods.previous.start),
         monitors: Vec::new(),
         next_cursor: (names.len() > limit).then(|| cursor(&names[limit - 1])),
+        time_zone: zone
+            .as_ref()
+            .and_then(TimeZone::iana_name)
+            .map(str::to_owned),
     };
-    let reader = UptimeReader::new(
-        &state.store,
-        &state.evidence.rollups,
-        &state.features.record,
-        Audience::of_key(caller.monitors.as_ref()),
-        &periods,
+    let reader = UptimeReader {
+        store: &state.store,
+        rollups: &state.evidence.rollups,
+        record: &state.features.record,
+        corrections: state.features.record.corrections(),
+        audience: Audience::of_key(caller.monitors.as_ref()),
+        periods: &periods,
         now,
-    );
+    };
+    let is_named = query.get("monitor").is_some();
     for name in names.iter().take(limit) {
         let _turn = state.reports.acquire().await;
-        let id = parse_id(name)?;
-        let mut monitor = reader.read(&id).await?;
-        if state.scheduling.assignments.checks_only_login(&id) {
-            monitor.notes.push("Only the login is checked.".to_owned());
-        }
-        report.monitors.push(monitor);
+        let monitor = read_monitor(&state, &caller, &reader, name, is_named).await?;
+        report.monitors.extend(monitor);
     }
 
     if !is_csv {
@@ -80,7 +91,7 @@ pub(super) async fn uptime(
     }
     let attachment = format!(
         "attachment; filename=\"uptime-{}.csv\"",
-        report.from.0.strftime("%F")
+        report.local(report.from).strftime("%F")
     );
     Ok((
         [
@@ -92,13 +103,52 @@ pub(super) async fn uptime(
         .into_response())
 }
 
-fn periods(query: &Query, now: Ms) -> Result<Periods, Problem> {
+/// Returns one monitor's part of a report. Unless the request names it, a deleted monitor has none if
+/// it did not exist during the period.
+async fn read_monitor(
+    state: &AppState,
+    caller: &Caller,
+    reader: &UptimeReader<'_>,
+    name: &str,
+    is_named: bool,
+) -> Result<Option<MonitorReport>, Problem> {
+    let Some(subject) = Subject::find(state, caller, parse_id(name)?).await? else {
+        return Ok(None);
+    };
+    let Reading {
+        mut report,
+        existed,
+    } = reader.read(&subject.id, &subject.grading).await?;
+    if subject.monitor.is_none() && !existed && !is_named {
+        return Ok(None);
+    }
+
+    if state.scheduling.assignments.checks_only_login(&subject.id) {
+        report.notes.push("Only the login is checked.".to_owned());
+    }
+    let period = &reader.periods.current;
+    let visible = period.start.max(subject.visible_from)..period.end;
+    report.slos = state.features.slos.results(name, &visible);
+    report
+        .slos
+        .retain(|slo| slos::may_read(state, caller, &slo.name));
+    Ok(Some(report))
+}
+
+/// Returns when the clocks of `zone` show what UTC's show at `seconds` since the Unix epoch.
+fn in_zone(seconds: u64, zone: &TimeZone) -> Ms {
+    let clock = TimeZone::UTC.to_datetime(Time::from_unix_ms(seconds * 1000).0);
+    zone.to_timestamp(clock).map_or(0, unix_ms)
+}
+
+fn periods(query: &Query, zone: &TimeZone, now: Ms) -> Result<Periods, Problem> {
     let month = query.value("month", |text| {
         text.parse::<Month>().map_err(|error| quoted(text, error))
     })?;
-    let (previous_start, start, end) = match (month, query.period_ms()?) {
+    let (previous_start, start, end) = match (month, query.period_ms(zone)?) {
         (month, (None, None)) => {
-            let current = Month::containing(now / 1000);
+            let offset = zone.to_offset(Time::from_unix_ms(now).0).seconds();
+            let current = Month::containing((now / 1000).saturating_add_signed(offset.into()));
             let month = month.unwrap_or(current);
             if month > current {
                 return Err(invalid_query(format!(
@@ -108,9 +158,9 @@ fn periods(query: &Query, now: Ms) -> Result<Periods, Problem> {
             let seconds = month.seconds();
             let previous = Month::containing(seconds.start.saturating_sub(1)).seconds();
             (
-                previous.start * 1000,
-                seconds.start * 1000,
-                now.min(seconds.end * 1000),
+                in_zone(previous.start, zone),
+                in_zone(seconds.start, zone),
+                now.min(in_zone(seconds.end, zone)),
             )
         }
         (None, (Some(from), to)) => {
@@ -135,41 +185,40 @@ fn periods(query: &Query, now: Ms) -> Result<Periods, Problem> {
     })
 }
 
-/// Returns up to `count` names after the cursor, sorted.
-fn select(
+/// Returns up to `count` names after the cursor, sorted. They include the monitors that have been deleted
+/// since `start`.
+async fn select(
     state: &AppState,
     caller: &Caller,
     query: &Query,
+    start: Ms,
     count: usize,
-) -> Result<Vec<Arc<str>>, Problem> {
+) -> Result<Vec<String>, Problem> {
+    let record = &state.features.record;
     let summaries = state.monitors.status.summaries();
     let after = query.value("cursor", parse_cursor)?.unwrap_or_default();
-    let named = BTreeSet::from_iter(
-        query
-            .list("monitor", str::parse::<MonitorId>)?
-            .iter()
-            .map(ToString::to_string),
-    );
-    for name in &named {
-        caller.require([name.as_str()])?;
-        summaries
-            .get(name)
-            .ok_or_else(|| Problem::no_monitor(name))?;
+    let mut names = BTreeSet::new();
+    for id in query.list("monitor", str::parse::<MonitorId>)? {
+        caller.require([id.as_str()])?;
+        if !summaries.has(id.as_str()) && !record.has_log(&id).await? {
+            return Err(Problem::no_monitor(id.as_str()));
+        }
+        names.insert(id.to_string());
     }
 
-    let chosen = if named.is_empty() {
-        caller.monitors.as_ref()
-    } else {
-        Some(&named)
-    };
-    let Some(chosen) = chosen else {
-        return Ok(summaries.candidates(&after, &BTreeSet::new(), std::iter::empty(), count));
-    };
-    let remaining = chosen
-        .iter()
-        .map(String::as_str)
-        .filter(|name| *name > &*after && summaries.get(name).is_some());
-    Ok(remaining.take(count).map(Into::into).collect())
+    if names.is_empty() {
+        let deleted = record.deleted_names(start).await?.into_iter();
+        names.extend(deleted.filter(|name| caller.allows(name)));
+        if let Some(allowed) = &caller.monitors {
+            names.extend(allowed.iter().filter(|name| summaries.has(name)).cloned());
+        } else {
+            let existing =
+                summaries.candidates(&after, &BTreeSet::new(), std::iter::empty(), count);
+            names.extend(existing.iter().map(ToString::to_string));
+        }
+    }
+    let remaining = names.into_iter().filter(|name| name.as_str() > &*after);
+    Ok(remaining.take(count).collect())
 }
 
 pub(super) async fn past_status(

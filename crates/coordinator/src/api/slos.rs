@@ -20,15 +20,19 @@ use crate::state::AppState;
 pub(super) const CSV: &str = "text/csv; charset=utf-8";
 
 pub(super) async fn list(State(state): Shared, Extension(caller): Extension<Caller>) -> Response {
-    let resources = state.resources.snapshot();
     let mut list = CheckedSloList::default();
     list.slos = state.features.slos.statuses();
-    list.slos.retain(|it| {
-        let slo = resources.slos.get(&it.status.name);
-        slo.is_some_and(|slo| authorise(&caller, &slo.spec).is_ok())
-    });
+    list.slos
+        .retain(|it| may_read(&state, &caller, &it.status.name));
     list.slos.iter_mut().for_each(|it| mark_logins(&state, it));
     axum::Json(list).into_response()
+}
+
+/// Returns whether an SLO exists, and the caller may read it.
+pub(super) fn may_read(state: &AppState, caller: &Caller, name: &str) -> bool {
+    let resources = state.resources.snapshot();
+    let slo = resources.slos.get(name);
+    slo.is_some_and(|slo| authorise(caller, &slo.spec).is_ok())
 }
 
 pub(super) async fn status(

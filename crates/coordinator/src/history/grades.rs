@@ -1,12 +1,55 @@
 //! Applies a monitor's lockouts and its usual challenge to a rollup, for uptime.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use assessment::internal::Grade;
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
 use verdict::Ms;
 use verdict::internal::AccessHistory;
+use window::internal::uptime;
 use window::{Counted, MissedReason, Rollup};
+
+use crate::credentials::lapses::Lapses;
+
+/// What a monitor's probe success depends on, apart from its rollups.
+#[derive(Debug)]
+pub(crate) struct Grading {
+    pub(crate) access: AccessHistory,
+    /// `None` unless the coordinator obtains the monitor's tokens.
+    pub(crate) lapses: Option<Lapses>,
+    /// The interval and the timeout. `None` if the monitor has been deleted.
+    pub(crate) timing: Option<(Duration, Duration)>,
+}
+
+impl Grading {
+    /// Returns the regions' rollups of one period as they count towards probe success, in the same order.
+    pub(crate) fn grade<'a>(
+        &self,
+        regions: impl Iterator<Item = &'a Rollup>,
+        period: &Range<Ms>,
+    ) -> Vec<Rollup> {
+        let mut regions =
+            Vec::from_iter(regions.map(|rollup| graded(rollup, period, &self.access)));
+        if let Some(lapses) = &self.lapses {
+            for region in &mut regions {
+                lapses.excuse(region, period);
+            }
+        }
+        if regions.iter().any(is_served) {
+            regions.iter_mut().for_each(excuse_block);
+        }
+        regions
+    }
+
+    /// Returns the share of successes in a sum of graded rollups.
+    pub(crate) fn success(&self, graded: &Rollup) -> Option<f64> {
+        match self.timing {
+            Some((interval, timeout)) => uptime(graded, interval, timeout),
+            None => graded.uptime(),
+        }
+    }
+}
 
 /// Returns the rollup of `period` with each good result as a success and each bad one as a failure.
 /// Other results keep their category, so that a target gains no uptime by refusing probes.

@@ -69,6 +69,8 @@ impl ToolDurations {
 pub(crate) struct ToolReader<'a> {
     pub(crate) store: &'a DynStore,
     pub(crate) monitor: &'a MonitorId,
+    /// Earlier probes belong to a server that the reader may not see.
+    pub(crate) visible_from: u64,
     pub(crate) retention_hours: u32,
 }
 
@@ -76,7 +78,7 @@ impl ToolReader<'_> {
     pub(crate) async fn read(&self, period: Range<u64>) -> Result<ToolDurations, StoreError> {
         let retention = u64::from(self.retention_hours) * PIECE_MS;
         let oldest = unix_ms(telemetry::clock::wall()).saturating_sub(retention);
-        let stored = period.start.max(oldest)..period.end;
+        let stored = period.start.max(oldest).max(self.visible_from)..period.end;
 
         let mut durations = ToolDurations::default();
         let add = |probe: StoredProbe<'_>| durations.add(&probe);

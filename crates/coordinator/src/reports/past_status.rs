@@ -12,7 +12,7 @@ use store::{DynStore, PIECE_MS, StoreError};
 use verdict::{Ms, Transition};
 use window::{Counted, Rollup};
 
-use super::totals::Cover;
+use super::totals::{Cover, by_region};
 use crate::control::transitions;
 use crate::history::probes::{EvidenceCursor, Stored};
 use crate::history::rollups::Rollups;
@@ -78,7 +78,7 @@ impl PastReader<'_> {
         }
 
         let expired = self
-            .expired_totals(monitor, &window, &probes, is_beyond_retention)
+            .expired_totals(monitor, &window, first, &probes, is_beyond_retention)
             .await?;
         let details_expired = expired.is_some();
         let (counted, totals) =
@@ -122,14 +122,15 @@ impl PastReader<'_> {
         &self,
         monitor: &MonitorId,
         window: &Range<Ms>,
+        visible_from: Ms,
         probes: &[PastProbe],
         is_beyond_retention: bool,
     ) -> Result<Option<(Range<Ms>, Totals)>, StoreError> {
         if probes.iter().any(|probe| window.contains(&probe.at)) {
             return Ok(None);
         }
-        let cover = Cover::of(window, self.rollups, self.now);
-        let totals = cover.read(self.store, monitor).await?;
+        let cover = Cover::of(window, &[], self.rollups, self.now);
+        let totals = by_region(&cover.read(self.store, monitor, visible_from).await?);
         // A disk limit can delete probes early.
         let has_expired = is_beyond_retention
             || probes.is_empty() && totals.values().any(|total| total.uptime().is_some());

@@ -1,4 +1,4 @@
-//! Merges a monitor's rollups over any period.
+//! Reads a monitor's rollups over any period.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,10 +15,19 @@ use crate::history::rollups::Rollups;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Cover(Vec<(Level, Range<u64>)>);
 
+/// The rollups of one minute, hour or day.
+pub(super) struct Bucket {
+    pub(super) period: Range<Ms>,
+    /// By region, without their phases.
+    pub(super) regions: BTreeMap<String, Rollup>,
+}
+
 impl Cover {
-    pub(super) fn of(period: &Range<Ms>, rollups: &Rollups, now: Ms) -> Self {
+    /// `cuts` are sorted times that no rollup should span, if shorter ones remain.
+    pub(super) fn of(period: &Range<Ms>, cuts: &[Ms], rollups: &Rollups, now: Ms) -> Self {
         Self::new(
             period.start / 1000..period.end.div_ceil(1000),
+            cuts,
             &rollups.retention,
             rollups.complete_until(),
             now / 1000,
@@ -26,7 +35,7 @@ impl Cover {
     }
 
     /// Uses the longest rollups that fit and are `settled`. Widens an end whose short ones have expired.
-    fn new(period: Range<u64>, retention: &Retention, settled: u64, now: u64) -> Self {
+    fn new(period: Range<u64>, cuts: &[Ms], retention: &Retention, settled: u64, now: u64) -> Self {
         let finest = |at: u64| {
             Level::ALL
                 .into_iter()
@@ -37,9 +46,10 @@ impl Cover {
         let mut parts: Vec<(Level, Range<u64>)> = Vec::new();
         let mut at = finest(period.start).begin(period.start);
         while at < period.end {
-            let fits = |level: &Level| {
-                level.begin(at) == at && at + level.seconds() <= period.end.min(settled)
-            };
+            let next_cut = cuts.get(cuts.partition_point(|cut| cut / 1000 <= at));
+            let limit = next_cut.map_or(period.end, |cut| period.end.min(cut / 1000));
+            let fits =
+                |level: &Level| level.begin(at) == at && at + level.seconds() <= limit.min(settled);
             let level = Level::ALL
                 .into_iter()
                 .rfind(fits)
@@ -60,29 +70,41 @@ impl Cover {
         Some(self.0.first()?.1.start * 1000..self.0.last()?.1.end * 1000)
     }
 
-    /// Returns each region's total, without its phases.
+    /// Returns the buckets that begin at or after `visible_from`, oldest first.
     pub(super) async fn read(
         &self,
         store: &DynStore,
         monitor: &MonitorId,
-    ) -> Result<BTreeMap<String, Rollup>, StoreError> {
-        let mut totals = BTreeMap::<String, Rollup>::new();
+        visible_from: Ms,
+    ) -> Result<Vec<Bucket>, StoreError> {
+        let mut buckets = BTreeMap::new();
         for (level, range) in &self.0 {
             for (key, mut rollup) in store
                 .rollups(*level, monitor, range.start, range.end)
                 .await?
             {
                 rollup.phases.clear();
-                totals
-                    .entry(key.region.to_ascii_lowercase())
-                    .or_default()
-                    .merge(&rollup);
+                let bucket = buckets.entry(key.begin * 1000).or_insert_with(|| Bucket {
+                    period: key.begin * 1000..(key.begin + level.seconds()) * 1000,
+                    regions: BTreeMap::new(),
+                });
+                let region = bucket.regions.entry(key.region.to_ascii_lowercase());
+                region.or_default().merge(&rollup);
             }
             // The embedded store never suspends the task.
             tokio::task::yield_now().await;
         }
-        Ok(totals)
+        Ok(buckets.split_off(&visible_from).into_values().collect())
     }
+}
+
+/// Returns each region's total.
+pub(super) fn by_region(buckets: &[Bucket]) -> BTreeMap<String, Rollup> {
+    let mut totals = BTreeMap::<String, Rollup>::new();
+    for (region, rollup) in buckets.iter().flat_map(|bucket| &bucket.regions) {
+        totals.entry(region.clone()).or_default().merge(rollup);
+    }
+    totals
 }
 
 #[cfg(test)]
@@ -98,6 +120,7 @@ mod tests {
         assert_eq!(
             Cover::new(
                 now - 30 * DAY..now,
+                &[],
                 &Retention::DEFAULT,
                 1000 * DAY + 4 * HOUR,
                 now
@@ -111,8 +134,23 @@ mod tests {
             ]
         );
         assert_eq!(
-            Cover::new(DAY + 60..DAY + 120, &Retention::DEFAULT, now, now).0,
+            Cover::new(DAY + 60..DAY + 120, &[], &Retention::DEFAULT, now, now).0,
             [(Level::Day, DAY..2 * DAY)]
+        );
+    }
+
+    #[test]
+    fn a_cut_is_covered_by_the_shortest_rollups() {
+        const DAY: u64 = 86_400;
+        let (start, now) = (999 * DAY, 1000 * DAY);
+        let cuts = [(start + 3700) * 1000];
+        assert_eq!(
+            Cover::new(start..now, &cuts, &Retention::DEFAULT, now, now).0,
+            [
+                (Level::Hour, start..start + 3600),
+                (Level::Minute, start + 3600..start + 7200),
+                (Level::Hour, start + 7200..now),
+            ]
         );
     }
 }

@@ -6,7 +6,7 @@ use api_types::status::RegionStatus;
 use model::{MonitorId, RegionState};
 use resource::StatusPageSpec;
 use resource::internal::Options;
-use status_page::internal::{Extras, region_state, served_region_state};
+use status_page::internal::{Cancellation, Extras, region_state, served_region_state};
 use status_page::{Maintenance, Page, Region, State, Text};
 use url::Url;
 
@@ -58,6 +58,32 @@ pub(super) async fn maintenance(
             until,
         });
     maintenance.collect()
+}
+
+/// Returns the periods that an earlier build announced, and that `page` lacks although they had not begun.
+/// Each is returned until [`Maintenance::NOTICE`] after its cancellation.
+pub(super) fn cancellations(page: &Page, (before, extras): &(Page, Extras)) -> Vec<Cancellation> {
+    let now = page.updated;
+    let times = |period: &Maintenance| (period.from, period.until);
+    // A full list can lack a later period that is still planned.
+    let last = page.maintenance.get(MAX_MAINTENANCE - 1).map(times);
+    let upcoming = before
+        .maintenance
+        .iter()
+        .filter(|period| period.from > now && last.is_none_or(|last| times(period) < last));
+    let new = upcoming.map(|period| Cancellation {
+        period: period.clone(),
+        published: extras.published(period, now),
+        at: now,
+    });
+
+    let all = new.chain(extras.cancelled.iter().cloned());
+    let listed = all.filter(|cancellation| {
+        let is_same = |period| times(period) == times(&cancellation.period);
+        now.duration_since(cancellation.at) < Maintenance::NOTICE
+            && !page.maintenance.iter().any(is_same)
+    });
+    listed.take(MAX_MAINTENANCE).collect()
 }
 
 /// Returns the parts of a page that follow from its options and those of its monitors.
@@ -183,4 +209,51 @@ fn public_state(monitor: State, region: &RegionStatus, detail: &MonitorDetail) -
 
     let own = region.state.known().copied();
     region_state(monitor, own.unwrap_or(RegionState::Unknown))
+}
+
+#[cfg(test)]
+mod tests {
+    use status_page::internal::feed_with;
+
+    use super::*;
+
+    fn page(day: u8, has_plan: bool) -> Page {
+        let time = |day: u8| format!("2027-03-{day:02}T00:00Z").parse().unwrap();
+        let plan = Maintenance {
+            components: Vec::new(),
+            from: time(10),
+            until: time(11),
+        };
+        Page {
+            name: "main".to_owned(),
+            title: Text::new("Main"),
+            url: None,
+            updated: time(day),
+            days: 1,
+            components: Vec::new(),
+            incidents: Vec::new(),
+            maintenance: Vec::from_iter(has_plan.then_some(plan)),
+        }
+    }
+
+    #[test]
+    fn the_feed_has_a_cancelled_period_but_not_a_finished_one() {
+        let announced = (page(1, true), Extras::default());
+        assert_eq!(cancellations(&page(2, true), &announced), []);
+        assert_eq!(cancellations(&page(12, false), &announced), []);
+
+        let extras = Extras {
+            cancelled: cancellations(&page(2, false), &announced),
+            ..Extras::default()
+        };
+        let cancelled = (page(2, false), extras);
+        let feed = feed_with(&cancelled.0, &cancelled.1).unwrap();
+        assert!(feed.contains("Cancelled: Maintenance"), "{feed}");
+        assert_eq!(
+            cancellations(&page(12, false), &cancelled),
+            cancelled.1.cancelled
+        );
+        assert_eq!(cancellations(&page(3, true), &cancelled), []);
+        assert_eq!(cancellations(&page(20, false), &cancelled), []);
+    }
 }

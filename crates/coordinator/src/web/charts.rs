@@ -24,6 +24,7 @@ use super::visit::Visit;
 use crate::api::sessions::{Aggregate, ByRegion, summary};
 use crate::base::clock::unix_ms;
 use crate::base::latencies::ParsedWindows;
+use crate::record::Audience;
 use crate::state::AppState;
 
 /// Number of evidence batches read at a time.
@@ -63,7 +64,10 @@ pub(super) async fn load(
     monitor: &MonitorId,
     period: Period,
 ) -> Result<Arc<Charts>, Failure> {
-    let key = format!("{monitor} {}", period.query());
+    let record = &visit.state().features.record;
+    let audience = Audience::of_key(visit.key.monitors.as_ref());
+    let visible_from = record.visible_from(monitor, audience).await?;
+    let key = format!("{monitor} {visible_from} {}", period.query());
     let is_short = period.to.0.duration_since(period.from.0).as_hours() < 3;
     let max_age = Duration::from_secs(if is_short { 10 } else { 60 });
     let cached = visit.web.charts.get(&key, max_age);
@@ -80,11 +84,13 @@ pub(super) async fn load(
         None => Vec::new(),
     });
     let to = period.to.0;
-    let oldest = unix_ms(to).saturating_sub(MAX_PHASES_MS);
+    let oldest = unix_ms(to)
+        .saturating_sub(MAX_PHASES_MS)
+        .max(visible_from.next_multiple_of(store::PIECE_MS));
     let period = unix_ms(history.from.0).max(oldest)..unix_ms(to);
     history.total.phases = summary(&phases(visit.state(), monitor, period).await?).phases;
     let charts = Charts {
-        phases: super::phases::load(visit.state(), monitor, &history).await?,
+        phases: super::phases::load(visit.state(), monitor, &history, visible_from).await?,
         history,
         histograms,
         regions,

@@ -94,6 +94,7 @@ pub(super) async fn load(
     state: &AppState,
     monitor: &MonitorId,
     history: &History,
+    visible_from: u64,
 ) -> Result<PhaseHistory, StoreError> {
     let retention = u64::from(state.evidence.rollups.retention.evidence_hours) * PIECE_MS;
     let oldest = unix_ms(telemetry::clock::wall()).saturating_sub(retention);
@@ -110,7 +111,7 @@ pub(super) async fn load(
         points.entry(at).or_default().add(&probe);
         round_trips.add(Time::from_unix_ms(at), &probe);
     };
-    let range = from.max(oldest)..unix_ms(history.to.0);
+    let range = from.max(oldest).max(visible_from)..unix_ms(history.to.0);
     let since = read_newest(&state.store, monitor, range, BUDGET, add).await?;
     let phases = std::array::from_fn(|phase| {
         let point = |(at, point): (&u64, &Point)| {
@@ -129,6 +130,7 @@ pub(super) async fn load(
     let reader = ToolReader {
         store: &state.store,
         monitor,
+        visible_from,
         retention_hours: state.evidence.rollups.retention.evidence_hours,
     };
     let tools = if calls.is_empty() && from >= oldest {

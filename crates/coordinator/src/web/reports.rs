@@ -10,8 +10,18 @@ use super::visit::{Page, Visit};
 
 /// Returns `path` with the report's selection, and one more parameter.
 fn url(visit: &Visit, path: &str, extra: (&str, &str)) -> String {
-    let selection = ["monitor", "month", "from", "to"]
-        .map(|name| (name, visit.query.get(name).trim_matches([' ', ','])));
+    // The form sends its month also if a date is chosen.
+    let period: &[&str] = if visit.query.get("from").is_empty() {
+        &["month", "to"]
+    } else {
+        &["from", "to"]
+    };
+    let names = [&["monitor"], period, &["time_zone"]].concat();
+    let selection = Vec::from_iter(
+        names
+            .into_iter()
+            .map(|name| (name, visit.query.get(name).trim_matches([' ', ',']))),
+    );
     with_query(path, &[&selection[..], &[extra]].concat())
 }
 
@@ -38,6 +48,8 @@ pub(super) async fn uptime(Extension(visit): Extension<Visit>) -> Page {
         frame: visit.frame("").await?,
         report: &report,
         monitor: visit.query.get("monitor"),
+        from: visit.query.get("from"),
+        to: visit.query.get("to"),
         csv_url: &url(&visit, "/ui/report.csv", ("cursor", "")),
         next_url: next_url.as_deref(),
     })

@@ -2,6 +2,7 @@
 
 use api_types::Time;
 use api_types::incidents::Incident;
+use api_types::internal::DateOrTime;
 use jiff::{SignedDuration, Timestamp, civil, tz};
 
 /// The name, length and chart step of each period that ends now, in seconds.
@@ -74,23 +75,37 @@ impl Period {
             .map_err(|_| format!("{name}: must be a time such as 2026-11-20T14:00Z"))
     }
 
+    /// Like [`Self::time`], for the end of a period that begins at `from`. See [`DateOrTime::end`].
+    ///
+    /// # Errors
+    /// Returns a message that starts with `to`.
+    pub fn end(from: &str, to: &str) -> Result<Time, String> {
+        match to.parse::<DateOrTime>() {
+            Ok(to) => Ok(Time(to.end(from.parse().ok(), &tz::TimeZone::UTC))),
+            Err(_) => Self::time("to", to),
+        }
+    }
+
     /// Parses the ends of a period. A time without an offset is in UTC, and an empty `to` is now.
     ///
     /// # Errors
     /// Returns a message that names the parameter.
     pub fn between(from: &str, to: &str, now: Time) -> Result<Self, String> {
-        let from = Self::time("from", from)?.max(Time::default());
+        let start = Self::time("from", from)?.max(Time::default());
         let to = if to.is_empty() {
             now
         } else {
-            Self::time("to", to)?
+            Self::end(from, to)?
         }
         .min(now);
-        if from.0.as_second() >= to.0.as_second() {
+        if start.0.as_second() >= to.0.as_second() {
             return Err("from: must be in the past and earlier than `to`".to_owned());
         }
-        let kind = Kind::Custom;
-        Ok(Self { kind, from, to })
+        Ok(Self {
+            kind: Kind::Custom,
+            from: start,
+            to,
+        })
     }
 
     /// Returns the query string that selects this period.

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use window::{Level, cover};
 
 use crate::api::problem::Problem;
@@ -58,7 +59,7 @@ impl HistoryQuery {
         retention: &Retention,
         complete_until: u64,
     ) -> Result<Self, Problem> {
-        let (from, to) = (query.time("from")?, query.time("to")?);
+        let (from, to) = query.period(&TimeZone::UTC)?;
         let step = query.value("step", parse_step)?;
         let (region, phases) = (query.text("region"), query.flag("phases")?);
         let now = seconds(now);
