@@ -61,7 +61,7 @@ impl Probe {
 pub struct Criteria {
     /// A successful probe that takes longer than this many milliseconds is bad.
     pub latency_ms: Option<u64>,
-    /// Whether all probes in the scope of a `regional` verdict count, and not only the server's own errors.
+    /// Whether all bad probes in the scope of a `regional` verdict count, and not only the server's own errors.
     pub include_regional: bool,
 }
 
@@ -74,6 +74,13 @@ impl Criteria {
         }
         let may_alert = probe.period != Period::PagedOutage && !self.is_regional(probe);
         self.add(probe, may_alert, MINUTE, counts)
+    }
+
+    /// Returns whether a probe failed or was slow.
+    fn is_bad(self, probe: &Probe) -> bool {
+        let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
+        matches!(probe.outcome, Outcome::Failed(_))
+            || limit_us.is_some_and(|limit| probe.duration_us > limit)
     }
 
     /// Returns whether a `regional` verdict accounts for the probe.
@@ -97,10 +104,8 @@ impl Criteria {
 
     /// Adds `number` equal probes that are not excluded. Returns `true` if they are bad.
     fn add_to_budget(self, probe: &Probe, number: u64, interval: u64, counts: &mut Counts) -> bool {
-        let limit_us = self.latency_ms.map(|limit| limit.saturating_mul(1000));
-        let is_failed = matches!(probe.outcome, Outcome::Failed(_));
-        let is_bad = is_failed || limit_us.is_some_and(|limit| probe.duration_us > limit);
-        if is_failed {
+        let is_bad = self.is_bad(probe);
+        if matches!(probe.outcome, Outcome::Failed(_)) {
             counts.failed += number;
         } else if is_bad {
             counts.slow += number;
@@ -145,7 +150,7 @@ impl Criteria {
             Some(&mut excluded.no_vote)
         } else if probe.period == Period::MeshAnomaly {
             Some(&mut excluded.mesh_anomaly)
-        } else if self.is_regional(probe) && !probe.has_own_error() {
+        } else if self.is_regional(probe) && self.is_bad(probe) && !probe.has_own_error() {
             Some(&mut excluded.regional)
         } else {
             None
@@ -232,7 +237,7 @@ pub fn count(
     // The next probe may take as long as this one, and one may be lost.
     let overdue_at = timing.at + 2 * length + MAX_DELAY;
     counts.fresh_until = counts.fresh_until.max(overdue_at);
-    if is_regional {
+    if is_regional && is_bad {
         Grade::RegionalError
     } else if is_bad {
         Grade::Bad

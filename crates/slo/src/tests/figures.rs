@@ -92,6 +92,21 @@ fn the_servers_own_error_counts_during_a_regional_verdict_but_does_not_alert() {
 }
 
 #[test]
+fn successes_count_beside_the_own_errors_of_their_region() {
+    let success = Probe {
+        outcome: Outcome::Ok,
+        duration_us: 1000,
+        witness: Witness::default(),
+        has_vote: true,
+        is_single_witness: false,
+        period: Period::Regional,
+    };
+    let mut counts = Counts::default();
+    Criteria::default().count(&success, &mut counts);
+    assert_eq!((counts.good, counts.excluded.regional), (1, 0));
+}
+
+#[test]
 fn an_own_error_that_led_to_a_regional_verdict_only_stops_alerting() {
     let failed = probe(Some(Reason::Upstream5xx));
     let mut series = Series::default();
