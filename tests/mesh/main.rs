@@ -34,6 +34,7 @@ mod openapi;
 mod push;
 mod real_clients;
 mod real_login;
+mod record;
 mod regions;
 mod resources;
 mod routes;

@@ -29,7 +29,8 @@ pub struct Entry {
     pub from: Ms,
     /// The new state.
     pub service: Service,
-    /// The first failed probe, if it precedes `from`. That time keeps its own state in the history.
+    /// The first failed probe, if it precedes `from`. That time keeps its own state in the history. For
+    /// missing data after a failure, it is the end of the last result, and replaces `from` when it is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began: Option<Ms>,
 }
@@ -59,6 +60,14 @@ pub struct Measurement {
     /// The share of each region's probes that failed in any way. Regions without a failure are omitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) regions: BTreeMap<String, Share>,
+}
+
+impl Measurement {
+    /// Returns whether it gives a state to some time after `at`.
+    #[must_use]
+    pub const fn fills_after(&self, at: Ms) -> bool {
+        self.fill.is_some() && self.period.end > at
+    }
 }
 
 /// The part of a log that belongs to no day. This is a stored format.
@@ -140,6 +149,9 @@ impl Log {
             self.end_failure(at, recovery, service);
         }
         self.push(at, it.since.min(at), service);
+        if it.cause == Cause::NoVerdict {
+            self.note_last_result(at, it.since);
+        }
         self.follow_fault(transition, &it);
         self.head.latest = Some((transition.verdict, transition.since));
         if is_past_outage(transition) {

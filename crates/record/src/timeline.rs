@@ -9,7 +9,7 @@ use model::verdict::Verdict;
 use verdict::Ms;
 use verdict::internal::AccessHistory;
 
-use crate::log::{Entry, Fault};
+use crate::log::{Counted, Entry, Fault};
 use crate::{Annotations, Gaps, Log, Service, Share, lockouts};
 
 /// What a log's figures depend on, apart from the log.
@@ -115,7 +115,7 @@ impl Span {
 
     /// Returns the regions of a partial outage in which most probes failed. A single failure in another
     /// region does not make it a part of the outage.
-    pub fn failing_regions(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn failing_regions(&self) -> impl Iterator<Item = &String> {
         let measured = self.regions.iter().flatten();
         let failing = measured
             .filter(|(_, share)| self.service == Service::Partial && **share >= Share::new(1, 2));
@@ -159,7 +159,9 @@ impl Timeline {
     #[must_use]
     pub fn of_verdicts(log: &Log, context: Context<'_>) -> Self {
         let unstored = context.verdict.and_then(|verdict| log.unstored(verdict));
-        let entries = log.body.entries.iter().copied().chain(unstored).collect();
+        let mut entries = Vec::from_iter(log.body.entries.iter().copied().chain(unstored));
+        layers::end_failures_with_their_results(&mut entries);
+        layers::end_maintenance_as_planned(&mut entries, &log.body.maintenance);
         let mut access = log.head.access.clone();
         if let Some(later) = context.access {
             access.merge(later);
@@ -291,6 +293,23 @@ impl Timeline {
             .take_while(move |(span, _)| span.from < end);
         let parts = parts.map(move |(span, until)| (span.from.max(start)..until.min(end), span));
         parts.filter(|(part, _)| !part.is_empty())
+    }
+
+    /// Returns whether a region is part of a regional fault at a time.
+    #[must_use]
+    pub fn is_regional(&self, region: &str, at: Ms) -> bool {
+        let Some(span) = self.at(at).filter(|span| span.service == Service::Partial) else {
+            return false;
+        };
+        if span.source == Source::LateResults {
+            return span.failing_regions().any(|name| name == region);
+        }
+        let position = self.faults.partition_point(|fault| fault.period.end <= at);
+        self.faults.get(position).is_some_and(|fault| {
+            fault.period.start <= at
+                && fault.counted == Counted::OwnErrors
+                && fault.regions.contains(region)
+        })
     }
 
     /// Returns how much of a period lies in gaps that began during it, and that no result has filled.

@@ -8,6 +8,13 @@ use super::{
     Browser, FIELDS, LISTS, RECORDS, add_monitor, add_records, api, audited, create_key, read,
 };
 
+async fn add_correction(coordinator: &Coordinator, monitor: &str) {
+    let from = telemetry::clock::wall() - jiff::SignedDuration::from_hours(2);
+    let from = format!("{from:.0}");
+    let outage = json!({ "kind": "outage", "monitors": [monitor], "from": from, "for": "1h", "reason": "DNS" });
+    api(coordinator, "POST", "corrections", outage).await;
+}
+
 #[tokio::test]
 async fn every_page_renders_empty_and_with_records() {
     let coordinator = Coordinator::start().await;
@@ -24,6 +31,7 @@ async fn every_page_renders_empty_and_with_records() {
         assert_eq!(browser.get(path).await.status, 404, "{path}");
     }
     add_monitor(&coordinator, "docs").await;
+    add_correction(&coordinator, "docs").await;
     for path in LISTS
         .iter()
         .chain(&RECORDS)
@@ -117,8 +125,10 @@ async fn overview_searches_filters_and_pages() {
 #[tokio::test]
 async fn restricted_session_sees_and_changes_only_its_monitors() {
     let coordinator = Coordinator::start().await;
-    add_monitor(&coordinator, "docs").await;
-    add_monitor(&coordinator, "payroll").await;
+    for monitor in ["docs", "payroll"] {
+        add_monitor(&coordinator, monitor).await;
+        add_correction(&coordinator, monitor).await;
+    }
     let both = json!({ "monitors": ["docs", "payroll"], "objective": 99 });
     api(&coordinator, "PUT", "slos/and-payroll", both).await;
     // Another session fills the caches. Of SLOs with equal budgets, the page shows the first.

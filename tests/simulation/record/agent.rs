@@ -77,6 +77,10 @@ struct Link {
     heartbeat_at: Instant,
 }
 
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a value exists only while its message is handled"
+)]
 enum Received {
     Command(watch_response::Message),
     Ack(v1::ReportAck),

@@ -244,7 +244,16 @@ impl Oracle<'_> {
             _ => 0,
         };
         let down = rounded_down(&self.truth.duration(period, &[Down]), lasted);
-        let bounds = *down.start()..=down.end() + between as f64;
+        // An incident lasts until a probe sees the recovery, also through maintenance or a short stop.
+        let uncounted = visit.faults.iter().map(|(fault, _)| {
+            let stop = visit.interruption.as_ref().map(|(span, _)| span);
+            let stop = stop.filter(|span| span.contains(&fault.end));
+            let seen_at = stop.map_or(fault.end, |span| span.end) + visit.longest_interval();
+            let states = [Maintenance, Unobserved];
+            *self.truth.duration(&(fault.start..seen_at), &states).end()
+        });
+        let slack = between as f64 + uncounted.sum::<f64>();
+        let bounds = *down.start()..=down.end() + slack;
         self.expect(
             Kind::PublicIncidentDuration,
             period,

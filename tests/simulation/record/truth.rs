@@ -194,7 +194,9 @@ fn counts_in_slo(visit: &Visit, probe: &Probe) -> Option<bool> {
     const COUNTING_DELAY: Time = 20;
     let is_withdrawn = match visit.faults[0].1 {
         Fault::Regional(Error::Unanswered) => probe.agent == FAULTY_REGION,
-        _ => matches!(visit.edit, Some((_, Edit::FalseAlarm))),
+        Fault::Outage(_) | Fault::Share(_) | Fault::Regional(_) => {
+            matches!(visit.edit, Some((_, Edit::FalseAlarm)))
+        }
     };
     let margin = visit.longest_interval() + ROUNDING;
     let is_excluded = match contains(&visit.faulty_span(), probe.at, margin) {
@@ -206,7 +208,7 @@ fn counts_in_slo(visit: &Visit, probe: &Probe) -> Option<bool> {
         is_in_fault => is_in_fault,
     };
     let is_in_flight = probe.at >= visit.span.end - COUNTING_DELAY
-        || matches!(&visit.edit, Some((span, Edit::RecreateMonitor)) if contains(span, probe.at, ROUNDING).is_none());
+        || matches!(&visit.edit, Some((span, Edit::RecreateMonitor)) if (span.start - COUNTING_DELAY..span.end + ROUNDING).contains(&probe.at));
     match (is_in_maintenance(visit, probe.at), is_excluded) {
         (Some(true), _) | (_, Some(true)) => Some(false),
         (Some(false), Some(false)) if !is_in_flight => Some(true),

@@ -96,12 +96,15 @@ impl Record {
                 tracing::warn!(%error, "cannot record the history of monitors; retrying");
             }
             was_ok = result.is_ok();
+            // SLOs wait for the start, and must not be stopped by an error that will never end.
+            if !result.is_err_and(|error| error.is_retryable()) {
+                self.has_started.store(true, Ordering::Release);
+            }
             if !was_ok {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
 
-            self.has_started.store(true, Ordering::Release);
             let has_entries = async { head.wait_for(|head| Some(*head) > position).await.is_ok() };
             tokio::select! {
                 true = has_entries => {}
@@ -121,7 +124,9 @@ impl Record {
     async fn write_changes(&self, position: &mut Option<FeedPosition>) -> Result<(), StoreError> {
         let store = &self.sources.store;
         if position.is_none() {
-            *position = PROGRESS.get(store, PROGRESS_ID).await?;
+            // A position beyond the feed is that of another store, from which the logs were imported.
+            let stored = PROGRESS.get(store, PROGRESS_ID).await?;
+            *position = stored.filter(|stored| *stored <= *store.feed_head().borrow());
         }
         // These are taken first, so that the transitions before them are in the feed.
         let refreshed = self.changed_access.lock().clone();
@@ -130,7 +135,7 @@ impl Record {
         loop {
             let head = *store.feed_head().borrow();
             let page = store.feed(position.unwrap_or(head), BATCH_SIZE).await?;
-            if page.missed_entries || position.is_none_or(|position| position > head) {
+            if page.missed_entries || position.is_none() {
                 self.catch_up_all().await?;
                 let _ = store
                     .commit(PROGRESS.put(Transaction::new(), PROGRESS_ID, &head)?)
@@ -289,7 +294,13 @@ impl Record {
             history.log = old.log.into();
         }
 
-        let (new, is_continued) = read_after(store, &monitor, history.name.cursor).await?;
+        let (new, is_continued) = match read_after(store, &monitor, history.name.cursor).await {
+            Err(error) if !error.is_retryable() => {
+                tracing::warn!(%monitor, %error, "cannot read stored transitions; they may be missing from uptime");
+                return Ok(());
+            }
+            read => read?,
+        };
         if let Some((number, first)) = new.first() {
             if !is_continued {
                 // The monitor was deleted and created again in between.

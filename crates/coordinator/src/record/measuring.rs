@@ -35,6 +35,8 @@ const MAX_BACKLOG_WAIT: Ms = 120_000;
 const SELF_TEST_DELAY: Ms = 10_000;
 /// A probe that arrives later than this is a backlog.
 const RESULT_DELAY: Ms = 150_000;
+/// After this many intervals, a run of failures is known to be an outage or not.
+const SETTLING_INTERVALS: Ms = 4;
 /// Probes are read for this many intervals around a period, because runs of failures begin outside it.
 const CONTEXT_INTERVALS: Ms = 8;
 /// Assumed for a monitor that no longer exists.
@@ -53,6 +55,8 @@ struct Measured {
     period: Range<Ms>,
     measurements: Vec<Measurement>,
     settled: Ms,
+    /// Whether it has filled recent time with failures, whose next probes can still make them an outage.
+    is_provisional: bool,
 }
 
 impl Change for Measured {
@@ -64,6 +68,9 @@ impl Change for Measured {
         history
             .log
             .handle_measurements(&self.period, &self.measurements, self.settled);
+        if self.is_provisional {
+            history.log.require_measurement(self.settled);
+        }
     }
 }
 
@@ -71,6 +78,7 @@ impl Change for Measured {
 struct Job {
     history: History,
     agents: Agents,
+    interval: Ms,
     period: Range<Ms>,
     verdicts: Timeline,
     quorum: Quorum,
@@ -181,10 +189,16 @@ impl Record {
             // A backlog of days takes too long for a worker that also evaluates verdicts.
             let measuring = tokio::task::spawn_blocking(move || {
                 let borrowed = Vec::from_iter(probes.iter().map(probes::StoredProbe::borrowed));
+                let measurements = measure(&job.verdicts, &borrowed, job.quorum, &job.period);
+                let settled =
+                    now.saturating_sub(RESULT_DELAY.max(SETTLING_INTERVALS * job.interval));
+                let mut recent = probes.iter().filter(|probe| probe.borrowed().at > settled);
                 let measured = Measured {
-                    measurements: measure(&job.verdicts, &borrowed, job.quorum, &job.period),
+                    is_provisional: measurements.iter().any(|it| it.fills_after(settled))
+                        && recent.any(|probe| probe.failure.is_some()),
+                    measurements,
                     period: job.period.clone(),
-                    settled: now.saturating_sub(RESULT_DELAY),
+                    settled,
                 };
                 (job, probes, measured)
             });
@@ -255,7 +269,8 @@ impl Record {
             quorum: row.as_ref().map_or(0, |row| row.summary.quorum).max(2),
             independent: row.map_or(0, |row| row.summary.independent),
         };
-        let context = CONTEXT_INTERVALS * self.interval(monitor.as_str());
+        let interval = self.interval(monitor.as_str());
+        let context = CONTEXT_INTERVALS * interval;
         Ok(Some(Job {
             probes: measurable.map(|it| it.start.saturating_sub(context)..it.end + context),
             quorum: Quorum {
@@ -265,6 +280,7 @@ impl Record {
             },
             history,
             agents,
+            interval,
             period,
             verdicts,
         }))

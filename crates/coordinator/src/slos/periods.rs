@@ -90,20 +90,18 @@ impl Periods {
         let by_verdict = period(known, current.since, origin);
         let timeline = self.timeline(sources, monitor, at).await?;
         let exclusion = |at: Ms| timeline.at(at).and_then(Span::exclusion);
-        let filled = timeline
+        let is_filled = timeline
             .at(at)
-            .filter(|span| span.source == Source::LateResults);
-        let is_regional = |span: &Span| {
-            span.failing_regions()
-                .any(|name| *name == origin.witness.region)
-        };
+            .is_some_and(|span| span.source == Source::LateResults);
+        let is_regional = timeline.is_regional(&origin.witness.region, at);
         Ok(match (exclusion(at), by_verdict) {
             (Some(Exclusion::Maintenance), _) => Period::Maintenance,
             (Some(Exclusion::FalseAlarm), _) => Period::FalseAlarm,
             _ if exclusion(at + DATING_ERROR) == Some(Exclusion::FalseAlarm) => Period::FalseAlarm,
-            _ if filled.is_some_and(is_regional) => Period::Regional,
+            (None, Period::Normal | Period::Maintenance) if is_regional => Period::Regional,
+            (None, _) if is_filled && is_regional => Period::Regional,
             (None, Period::Maintenance) => Period::Normal,
-            (None, Period::Regional) if filled.is_some() => Period::Normal,
+            (None, Period::Regional) if is_filled => Period::Normal,
             (None, period) => period,
         })
     }

@@ -94,12 +94,11 @@ pub(crate) async fn deletion(store: &DynStore, monitor: &MonitorId) -> Result<Ve
             ..Evidence::default()
         },
     };
-    let url = store
-        .monitor(monitor)
-        .await
-        .ok()
-        .flatten()
-        .map(|it| it.spec.url.to_string());
+    let url = match store.monitor(monitor).await {
+        // A monitor that cannot be decoded can still be deleted.
+        Err(error) if !error.is_retryable() => None,
+        read => read?.map(|known| known.spec.url.to_string()),
+    };
     let row = Row {
         url_fingerprint: url.as_deref().map(url_fingerprint),
         ..Row::new(&transition, None)

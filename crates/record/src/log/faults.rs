@@ -105,7 +105,8 @@ impl Log {
         faults.insert(position, fault);
     }
 
-    fn require_measurement(&mut self, since: Ms) {
+    /// Makes the time since `since` be measured.
+    pub fn require_measurement(&mut self, since: Ms) {
         let known = self.head.unmeasured_since.get_or_insert(since);
         *known = since.min(*known);
     }

@@ -48,8 +48,8 @@ impl Log {
     /// Makes the time before `until` keep the figures that an earlier release gave it. `latest` is the
     /// monitor's latest transition.
     ///
-    /// In those releases, maintenance lasted as long as its verdict, and failures of some requests did
-    /// not lower uptime.
+    /// In those releases, maintenance lasted as long as its verdict, and so did an outage without results.
+    /// Failures of some requests did not lower uptime.
     pub fn keep_figures(&mut self, until: Ms, latest: Option<&Transition>) {
         let entries = &self.body.entries;
         let ends = entries.iter().skip(1).map(|next| next.from).chain([until]);
@@ -57,6 +57,12 @@ impl Log {
         let maintenance = periods.filter(|(entry, _)| entry.service == Service::Maintenance);
         let maintenance = maintenance.map(|(entry, end)| entry.from..end.min(until));
         self.body.maintenance = maintenance.collect();
+
+        for entry in &mut self.body.entries {
+            if entry.service == Service::Unseen && entry.at < until {
+                entry.began = None;
+            }
+        }
 
         if let Some(latest) = latest {
             self.follow_fault(latest, &Assessment::of(latest));

@@ -63,6 +63,16 @@ impl Log {
         }
     }
 
+    /// Notes when the results ended, if a failure has just given way to missing data.
+    pub(super) fn note_last_result(&mut self, at: Ms, ended_at: Ms) {
+        if let [.., failure, unseen] = &mut self.body.entries[..]
+            && failure.service.is_failing()
+            && unseen.at == at
+        {
+            unseen.began = Some(ended_at.clamp(failure.at.min(unseen.from), unseen.from));
+        }
+    }
+
     /// Returns the start of the outage that no other state has ended. Missing data does not end it.
     fn outage_start(&self) -> Option<Ms> {
         let entries = self.body.entries.iter().rev();

@@ -51,6 +51,17 @@ fn ending_maintenance_cuts_it_short_and_keeps_its_past() {
 }
 
 #[test]
+fn maintenance_ends_as_planned_even_if_its_verdict_lasts_longer() {
+    let mut world = World::new();
+    world
+        .set(10, Maintenance, "")
+        .set(31, Outage, "")
+        .set(40, Up, "");
+    world.log.plan_maintenance(at(10), &[minutes(10..30)]);
+    assert_eq!(world.outages(), [full(30..40)]);
+}
+
+#[test]
 fn a_recovery_during_maintenance_ends_the_outage() {
     let mut world = World::new();
     world
@@ -68,6 +79,18 @@ fn a_recovery_during_maintenance_ends_the_outage() {
         (world.totals().down, world.totals().maintenance),
         (2 * MINUTE, 58 * MINUTE)
     );
+}
+
+#[test]
+fn an_outage_is_unobserved_once_its_agents_are_silent() {
+    let mut world = World::new();
+    let mut silence = transition(at(22), Unknown, "witnesses_silent");
+    silence.evidence.ttl_ms = MINUTE;
+    world.set(10, Outage, "").log.handle_transition(&silence);
+    assert_eq!(world.outages(), [full(10..20)]);
+
+    world.log.keep_figures(at(30), None);
+    assert_eq!(world.outages(), [full(10..22)]);
 }
 
 #[test]

@@ -22,6 +22,30 @@ fn united(periods: impl IntoIterator<Item = Range<Ms>>) -> Vec<Range<Ms>> {
     periods
 }
 
+/// Makes missing data after a failure begin when the results ended. The verdict first waits for more.
+pub(super) fn end_failures_with_their_results(entries: &mut [Entry]) {
+    for entry in entries
+        .iter_mut()
+        .filter(|entry| entry.service == Service::Unseen)
+    {
+        entry.from = entry.began.take().unwrap_or(entry.from);
+    }
+}
+
+/// Makes the state after each maintenance begin at its planned end. The verdict can follow seconds later,
+/// because it first confirms a failure.
+pub(super) fn end_maintenance_as_planned(entries: &mut [Entry], planned: &[Range<Ms>]) {
+    for next in 1..entries.len() {
+        let (entry, end) = (entries[next - 1], entries[next].from);
+        let begun = &planned[..planned.partition_point(|period| period.start < end)];
+        if entry.service == Service::Maintenance
+            && let Some(latest) = begun.last().filter(|period| period.end > entry.from)
+        {
+            entries[next].from = end.min(latest.end);
+        }
+    }
+}
+
 impl Span {
     fn set_maintenance(&mut self, source: Source) {
         if !self.announced().is_some_and(Service::is_serving) {
