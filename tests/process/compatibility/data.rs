@@ -146,6 +146,10 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
             "{path} {pointer}\nexpected: {expected:#}\nfound: {current:#}"
         );
     }
+    // The recordings of PostgreSQL have other names.
+    if RELEASES.contains(&recording.name) {
+        assert_figures(recording).await;
+    }
     // Rollups only grow, because the remaining evidence is added to them.
     for path in ["monitors/docs/history", "monitors/broken/history"] {
         let current = recording.get("read.key", path).await;
@@ -159,6 +163,19 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
         };
         recording.until("the SLO has its counts", is_counted).await;
     }
+}
+
+/// Asserts that the time before the upgrade has the figures that release 0.10.0 reports for it.
+async fn assert_figures(recording: &Recording) {
+    let expected = read_fixture(recording.name, "figures.json");
+    let expected: Value = serde_json::from_str(&expected).unwrap();
+    let [from, to] = ["from", "to"].map(|field| expected[field].as_str().unwrap());
+    let path = format!("report?from={from}&to={to}");
+    let current = recording.get("coordinator/admin.key", &path).await;
+    assert!(
+        contains(&current, &expected, &[]),
+        "expected: {expected:#}\nfound: {current:#}"
+    );
 }
 
 /// Applies the upgrade step of the changelog: the former default timeouts give way to the new ones.
