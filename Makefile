@@ -310,7 +310,7 @@ COMPARE_ARGS ?=
 # The release is built first, because its build takes the programs out of the target directory.
 compare:
 	@$(if $(IS_ROOT),:,echo "make compare: this needs root, because it creates network namespaces; run it with sudo" >&2; exit 2)
-	@scripts/prepare.sh python3:python3 ip:iproute2 sysctl:procps openssl:openssl mount:mount unshare:util-linux faketime:faketime
+	@scripts/prepare.sh python3:python3 ip:iproute2 sysctl:procps openssl:openssl mount:mount unshare:util-linux faketime:faketime initdb:postgresql
 	@tests/compare/build-release.sh $(RELEASE) $(RELEASE_BIN)
 	@$(MAKE) --no-print-directory build PROFILE=ci PROGRAMS="parallax parallax-agent parallax-coordinator"
 	@exec tests/compare/compare.py --filter "$$FILTER" $(COMPARE_ARGS) $(RELEASE_BIN) $(TARGET_DIR)/ci

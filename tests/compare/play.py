@@ -104,7 +104,7 @@ def main(binaries: str, directory: str, *names: str) -> None:
     os.chdir(directory)
 
     stories = [story for story in STORIES if story.name in names]
-    mesh = Mesh(copies, list(dict.fromkeys(agent for story in stories for agent in story.agents)))
+    mesh = Mesh(copies, list(dict.fromkeys(agent for story in stories for agent in story.agents)), stories[0].setup)
     scenes = [Scene(story, number, mesh) for number, story in enumerate(stories, 1)]
     mesh.start()
     apply_resources(mesh, scenes)

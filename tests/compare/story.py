@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from agents import Agent
+from mesh import Setup
 from mocks.mcp import Server
 from mocks.web import Json
 from result import Variation
@@ -41,6 +42,8 @@ class Story:
     has_pagerduty: bool = False
     # Without it, the story's channels get the default route. Such stories have their own wave.
     has_route: bool = True
+    # The stories of a wave have the same coordinators.
+    setup: Setup = Setup.RUNNING
     # The second by which the story has ended, if that is later than `scene.END`.
     end: int = 0
     # The share of a wave that the story needs, as a multiple of an ordinary story's.

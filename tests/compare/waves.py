@@ -11,7 +11,7 @@ MAX_LOAD = 72
 def plan_waves(stories: Sequence[Story]) -> list[list[Story]]:
     """A wave lasts as long as its longest story, so the long stories are placed first and share one."""
     waves: list[list[Story]] = []
-    for story in sorted(stories, key=lambda story: (not story.has_route, -story.end, story.load)):
+    for story in sorted(stories, key=lambda story: (story.setup.value, not story.has_route, -story.end, story.load)):
         if not waves or not fits(story, waves[-1]):
             waves.append([])
         waves[-1].append(story)
@@ -20,4 +20,5 @@ def plan_waves(stories: Sequence[Story]) -> list[list[Story]]:
 
 def fits(story: Story, wave: Sequence[Story]) -> bool:
     """One route ends the default route for the whole mesh, so stories with and without routes stay apart."""
-    return story.has_route == wave[0].has_route and sum(other.load for other in wave) + story.load <= MAX_LOAD
+    is_alike = (story.has_route, story.setup) == (wave[0].has_route, wave[0].setup)
+    return is_alike and sum(other.load for other in wave) + story.load <= MAX_LOAD
