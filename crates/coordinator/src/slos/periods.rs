@@ -20,6 +20,8 @@ use crate::status::summaries::Summary;
 const FIRST_READ: usize = 4;
 /// The record and the stored evidence can date the same probe differently by up to this much.
 const DATING_ERROR: Ms = 1000;
+/// A result that arrives later than this after its probe started comes from a backlog.
+const MAX_TIMELY_AGE: Ms = 40_000;
 
 /// Reads and caches the transitions of monitors during one scan.
 #[derive(Debug, Default)]
@@ -93,7 +95,9 @@ impl Periods {
         let is_filled = timeline
             .at(at)
             .is_some_and(|span| span.source == Source::LateResults);
-        let is_regional = timeline.is_regional(&origin.witness.region, at);
+        // A timely failure before its verdict stays revisable, because it can still lead to an outage.
+        let is_late = is_filled || origin.received_at > at + MAX_TIMELY_AGE;
+        let is_regional = is_late && timeline.is_regional(&origin.witness.region, at);
         Ok(match (exclusion(at), by_verdict) {
             (Some(Exclusion::Maintenance), _) => Period::Maintenance,
             (Some(Exclusion::FalseAlarm), _) => Period::FalseAlarm,
