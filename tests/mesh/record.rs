@@ -6,6 +6,7 @@ use model::verdict::Verdict::{Outage, Unknown, Up};
 use serde_json::{Value, json};
 use store::MemoryStore;
 use support::mesh::Coordinator;
+use support::wait;
 
 use crate::routes::{call, call_as, parallax};
 use crate::status_pages::store_monitor;
@@ -51,11 +52,17 @@ async fn a_name_with_another_url_hides_its_past_from_restricted_keys_and_new_pag
         let uptime = |mut report: Value| report["monitors"][0]["uptime_percent"].take();
         let unrestricted = call(coordinator, "GET", &path, &Value::Null).await;
         let key = key["key"].as_str().unwrap();
-        let restricted = call_as(coordinator, key, "GET", &path, &Value::Null).await;
+        let read = async || {
+            let restricted = call_as(coordinator, key, "GET", &path, &Value::Null).await;
+            json!([
+                uptime(restricted).is_null(),
+                page_uptime(coordinator, "old").await,
+                page_uptime(coordinator, "new").await,
+            ])
+        };
 
         assert_eq!(uptime(unrestricted).as_f64().map(f64::round), Some(90.0));
-        assert_eq!(uptime(restricted).is_null(), shown.is_null());
-        assert_eq!(page_uptime(coordinator, "old").await, 90.0);
-        assert_eq!(page_uptime(coordinator, "new").await, shown);
+        let expected = json!([shown.is_null(), 90.0, shown]);
+        wait::value(20, &expected.to_string(), read, |found| *found == expected).await;
     }
 }

@@ -301,6 +301,9 @@ impl Record {
             }
             read => read?,
         };
+        if !is_continued && !is_new {
+            history.deletion_noticed_at = Some(now());
+        }
         if let Some((number, first)) = new.first() {
             if !is_continued {
                 // The monitor was deleted and created again in between.

@@ -45,6 +45,8 @@ pub(crate) struct History {
     pub(super) monitor: MonitorId,
     pub(super) name: Name,
     pub(super) log: Log,
+    /// When a reader found that the monitor was deleted before the log had that deletion, and so its URL.
+    pub(super) deletion_noticed_at: Option<Ms>,
 }
 
 impl History {
@@ -69,7 +71,7 @@ impl History {
         let reuses = self.name.reuses.iter().copied().chain(self.reuse(url));
         let latest = match audience {
             Audience::Unrestricted => None,
-            Audience::Restricted => reuses.max(),
+            Audience::Restricted => reuses.chain(url.and(self.deletion_noticed_at)).max(),
             Audience::PageSince(joined_at) => reuses.filter(|at| *at <= joined_at).max(),
         };
         latest.unwrap_or(0)

@@ -79,6 +79,7 @@ impl Window {
                 monitor: monitor.clone(),
                 name,
                 log: Log::new(log, days.values()),
+                deletion_noticed_at: None,
             };
             return Ok(Self {
                 history,
@@ -96,7 +97,9 @@ impl Window {
 
     /// Returns the writes that store the history, or `None` if it reaches into a day that was not read.
     pub(super) fn into_writes(self, now: Ms) -> Result<Option<Transaction>, StoreError> {
-        let History { monitor, name, log } = self.history;
+        let History {
+            monitor, name, log, ..
+        } = self.history;
         let (log, rows) = log.into_rows(&self.numbers, now);
         let before = self.head.unwrap_or_default();
         if before
