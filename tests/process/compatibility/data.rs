@@ -146,8 +146,8 @@ pub(super) async fn assert_stored_data(recording: &Recording) {
             "{path} {pointer}\nexpected: {expected:#}\nfound: {current:#}"
         );
     }
-    // The recordings of PostgreSQL have other names.
-    if RELEASES.contains(&recording.name) {
+    // The figures are those of the embedded store. The recordings of PostgreSQL have other names.
+    if RELEASES.contains(&recording.name) && !recording.is_restored {
         assert_figures(recording).await;
     }
     // Rollups only grow, because the remaining evidence is added to them.

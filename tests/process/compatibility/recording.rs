@@ -36,6 +36,8 @@ pub(super) struct Recording {
     pub(super) responses: Value,
     /// The time at which the recording ended.
     pub(super) ended: Timestamp,
+    /// Whether the store comes from the backup, which was taken before the recording ended.
+    pub(super) is_restored: bool,
     /// The loopback address in the URLs of the recorded monitors and channels.
     host: IpAddr,
     /// Seconds to add to the real clock.
@@ -77,6 +79,7 @@ impl Recording {
             name,
             responses,
             ended: Timestamp::from_second(ended).unwrap(),
+            is_restored: false,
             host,
             offset: ended + 5 - telemetry::clock::wall().as_second(),
             faketime,
@@ -171,6 +174,7 @@ impl Recording {
 
     /// Restores the backup, and starts a coordinator on it.
     pub(super) async fn restore(&mut self) -> Daemon {
+        self.is_restored = true;
         // A backup cannot contain its own audit entry.
         let audit = self.responses["audit"]["entries"].as_array_mut().unwrap();
         audit.retain(|entry| entry["action"] != "makeBackup");

@@ -153,7 +153,11 @@ async fn unreadable_definitions_keep_their_alerts_and_history() {
 }
 
 async fn assert_has_history(store: &RocksStore, when: &str) {
-    for (name, id) in [("slo-heads", "a"), ("status-page-logs", "docs")] {
+    for (name, id) in [
+        ("slo-heads", "a"),
+        ("status-page-members", "a"),
+        ("record-heads", "docs"),
+    ] {
         assert!(
             store
                 .read_entry(Collection::named(name), id)
