@@ -47,7 +47,7 @@ pub struct PastFacts {
     pub recorded: Option<PastVerdict>,
     /// Whether the failure at `at` is marked as a false alarm.
     pub is_false_alarm: bool,
-    /// The times in which the coordinator evaluated nothing.
+    /// The times around `at` in which no verdict was evaluated.
     pub gaps: Vec<Range<Ms>>,
     /// The monitor's incidents that overlap the window.
     pub incidents: Vec<RoutedIncident>,

@@ -161,7 +161,7 @@ impl Timeline {
         let unstored = context.verdict.and_then(|verdict| log.unstored(verdict));
         let mut entries = Vec::from_iter(log.body.entries.iter().copied().chain(unstored));
         layers::end_failures_with_their_results(&mut entries);
-        layers::end_maintenance_as_planned(&mut entries, &log.body.maintenance);
+        let undecided = layers::end_maintenance_as_planned(&mut entries, &log.body.maintenance);
         let mut access = log.head.access.clone();
         if let Some(later) = context.access {
             access.merge(later);
@@ -179,7 +179,8 @@ impl Timeline {
             now,
         };
         let gaps = context.gaps.iter().flat_map(|gaps| gaps.all(now));
-        timeline.add_gaps(gaps.chain(log.body.gaps.iter().cloned()));
+        let gaps = gaps.chain(log.body.gaps.iter().cloned());
+        timeline.add_gaps(gaps.map(|gap| layers::widen_gap(gap, &undecided)));
         timeline
     }
 
@@ -310,6 +311,12 @@ impl Timeline {
                 && fault.counted == Counted::OwnErrors
                 && fault.regions.contains(region)
         })
+    }
+
+    /// Returns the parts of a period in which no verdict was evaluated, oldest first.
+    pub fn gaps(&self, period: &Range<Ms>) -> impl Iterator<Item = Range<Ms>> + use<'_> {
+        let parts = self.within(period);
+        parts.filter_map(|(part, span)| span.is_in_gap.then_some(part))
     }
 
     /// Returns how much of a period lies in gaps that began during it, and that no result has filled.

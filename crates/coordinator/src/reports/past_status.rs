@@ -84,10 +84,10 @@ impl PastReader<'_> {
         let (counted, totals) =
             expired.unwrap_or_else(|| (window.clone(), count(&probes, &window)));
 
-        let gaps = self.record.gaps();
         let (mut transitions, transitions_evicted) =
             transitions::since(self.store, monitor, 0).await?;
-        gaps.steps.truncate(&mut transitions, at, self.now);
+        let steps = self.record.gaps().steps;
+        steps.truncate(&mut transitions, at, self.now);
 
         let facts = PastFacts {
             monitor: monitor.to_string(),
@@ -102,7 +102,7 @@ impl PastReader<'_> {
                 .is_some_and(|span| span.source == Source::FalseAlarm),
             transitions,
             transitions_evicted,
-            gaps: gaps.all(self.now).collect(),
+            gaps: timeline.gaps(&around).collect(),
             incidents: self
                 .incidents
                 .routed(monitor.as_str(), &wider, self.allowed)
@@ -206,6 +206,7 @@ fn recorded(timeline: &Timeline, at: Ms, oldest: Option<&Transition>) -> Option<
         Service::Partial => Verdict::Regional,
         Service::Down => Verdict::Outage,
         Service::Maintenance => Verdict::Maintenance,
+        Service::Unseen if span.at > at => Verdict::Unknown,
         Service::Unseen | Service::Unmonitored => return None,
     };
     Some(PastVerdict {

@@ -62,6 +62,21 @@ fn maintenance_ends_as_planned_even_if_its_verdict_lasts_longer() {
 }
 
 #[test]
+fn a_verdict_after_a_stop_says_nothing_about_the_time_before_it() {
+    let mut world = World::new();
+    world.set(10, Maintenance, "").stop(31..60).set(60, Up, "");
+    world.log.plan_maintenance(at(10), &[minutes(10..30)]);
+    assert_eq!(world.totals().up, 50 * MINUTE);
+
+    for agent in 0..2 {
+        world.probe(agent, 0..110, |minute, _| {
+            fails((20..50).contains(&minute), Sighting::OwnError)
+        });
+    }
+    assert_eq!(world.measure(0..110).outages(), [full(30..50)]);
+}
+
+#[test]
 fn a_recovery_during_maintenance_ends_the_outage() {
     let mut world = World::new();
     world

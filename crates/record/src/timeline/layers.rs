@@ -33,8 +33,12 @@ pub(super) fn end_failures_with_their_results(entries: &mut [Entry]) {
 }
 
 /// Makes the state after each maintenance begin at its planned end. The verdict can follow seconds later,
-/// because it first confirms a failure.
-pub(super) fn end_maintenance_as_planned(entries: &mut [Entry], planned: &[Range<Ms>]) {
+/// because it first confirms a failure. Returns the periods in which it had not followed yet.
+pub(super) fn end_maintenance_as_planned(
+    entries: &mut [Entry],
+    planned: &[Range<Ms>],
+) -> Vec<Range<Ms>> {
+    let mut undecided = Vec::new();
     for next in 1..entries.len() {
         let (entry, end) = (entries[next - 1], entries[next].from);
         let begun = &planned[..planned.partition_point(|period| period.start < end)];
@@ -42,8 +46,17 @@ pub(super) fn end_maintenance_as_planned(entries: &mut [Entry], planned: &[Range
             && let Some(latest) = begun.last().filter(|period| period.end > entry.from)
         {
             entries[next].from = end.min(latest.end);
+            undecided.push(entries[next].from..end);
         }
     }
+    undecided
+}
+
+/// Makes a gap that begins in an `undecided` period begin with that period, because the verdict after
+/// the gap knows nothing about it.
+pub(super) fn widen_gap(gap: Range<Ms>, undecided: &[Range<Ms>]) -> Range<Ms> {
+    let next = undecided.get(undecided.partition_point(|period| period.end <= gap.start));
+    next.map_or(gap.start, |period| period.start.min(gap.start))..gap.end
 }
 
 impl Span {
