@@ -37,6 +37,7 @@ use crate::status::reader::StatusReader;
 use cache::Cache;
 use gaps::GapRecorder;
 pub(crate) use history::History;
+pub(crate) use probes::has_arrived_late;
 use rows::{HEADS, Window};
 
 /// The components from which the record is written.

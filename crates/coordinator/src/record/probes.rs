@@ -131,7 +131,8 @@ fn records(batch: &Kept) -> impl Iterator<Item = (u64, &[u8])> {
     records.map(|(seq, bytes)| (*seq, &bytes[..]))
 }
 
-fn has_arrived_late(from: &Provenance, boot: &str, probe: &v1::ProbeOutcome) -> bool {
+/// Returns whether a stored result came in a backlog.
+pub(crate) fn has_arrived_late(from: &Provenance, boot: &str, probe: &v1::ProbeOutcome) -> bool {
     let is_same_run = by_age(from, boot, probe.started_at_us).is_some();
     !is_same_run || is_late(probe, from.sent_at_us)
 }

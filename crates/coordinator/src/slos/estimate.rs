@@ -135,7 +135,14 @@ impl<'a> Estimator<'a> {
             };
             let mut period = self
                 .periods
-                .of(sources, monitor, self.id.shard(), &self.current, origin)
+                .of(
+                    sources,
+                    monitor,
+                    self.id.shard(),
+                    &self.current,
+                    origin,
+                    false,
+                )
                 .await?;
             let transitions = self.periods.transitions(monitor).unwrap_or_default();
             if period == Period::Normal && has_led_to_regional_fault(transitions, origin) {

@@ -20,8 +20,6 @@ use crate::status::summaries::Summary;
 const FIRST_READ: usize = 4;
 /// The record and the stored evidence can date the same probe differently by up to this much.
 const DATING_ERROR: Ms = 1000;
-/// A result that arrives later than this after its probe started comes from a backlog.
-const MAX_TIMELY_AGE: Ms = 40_000;
 
 /// Reads and caches the transitions of monitors during one scan.
 #[derive(Debug, Default)]
@@ -70,6 +68,7 @@ impl Periods {
     }
 
     /// Returns what the state of the monitor, which is in `shard`, meant for a probe.
+    /// `is_late` is set if its result came in a backlog.
     pub(super) async fn of(
         &mut self,
         sources: &Sources,
@@ -77,6 +76,7 @@ impl Periods {
         shard: u16,
         current: &Summary,
         origin: Origin<'_>,
+        is_late: bool,
     ) -> Result<Period, StoreError> {
         // These verdicts need no details, so a mass outage does not cause a read for each monitor.
         let at = origin.at;
@@ -96,8 +96,8 @@ impl Periods {
             .at(at)
             .is_some_and(|span| span.source == Source::LateResults);
         // A timely failure before its verdict stays revisable, because it can still lead to an outage.
-        let is_late = is_filled || origin.received_at > at + MAX_TIMELY_AGE;
-        let is_regional = is_late && timeline.is_regional(&origin.witness.region, at);
+        let is_regional =
+            (is_filled || is_late) && timeline.is_regional(&origin.witness.region, at);
         Ok(match (exclusion(at), by_verdict) {
             (Some(Exclusion::Maintenance), _) => Period::Maintenance,
             (Some(Exclusion::FalseAlarm), _) => Period::FalseAlarm,

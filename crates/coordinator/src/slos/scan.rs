@@ -22,6 +22,7 @@ use super::votes::VoteHistory;
 use crate::base::gate_slots;
 use crate::history::rollups::TimestampResolver;
 use crate::ingest::ledger::is_window;
+use crate::record::has_arrived_late;
 use crate::status::excuses::host_facts;
 
 /// Number of evidence batches read at a time. It is also how far past its range a scan looks for
@@ -202,9 +203,10 @@ impl ShardScan<'_> {
             at,
             received_at: from.received_at_ms,
         };
+        let is_late = has_arrived_late(from, boot, record);
         let period = self
             .periods
-            .of(self.sources, monitor, self.shard, &current, origin)
+            .of(self.sources, monitor, self.shard, &current, origin, is_late)
             .await?;
         // A success from a site that has lost its uplink is no evidence, however late it arrives.
         let host = host_facts(record, at);
