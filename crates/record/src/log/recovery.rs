@@ -6,6 +6,9 @@ use verdict::internal::Recovery;
 use super::{Entry, Log};
 use crate::Service;
 
+/// A probe can start this long after it was due.
+const START_DELAY: Ms = 1000;
+
 impl Log {
     /// Applies a recovery that a transition to `service` has reported at `at`.
     pub(super) fn end_failure(&mut self, at: Ms, recovery: Recovery, service: Service) {
@@ -23,13 +26,17 @@ impl Log {
         };
         let end = end.max(last.from);
         let at = at.max(last.at).max(end);
+        let unprobed = recovery
+            .unprobed_since
+            .filter(|due| due + START_DELAY < end);
+        let failed_until = unprobed.map_or(end, |due| due.max(last.from));
         if let Some(start) = self
             .outage_start()
             .zip(recovery.failed_since)
             .map(|(declared, proven)| declared.max(proven))
-            && start < end
+            && start < failed_until
         {
-            self.body.late.push(start..end);
+            self.body.late.push(start..failed_until);
         }
 
         let is_better = match last.service {
@@ -40,6 +47,10 @@ impl Log {
         if !is_better || service == last.service {
             return;
         }
+        if last.service == Service::Down && failed_until < end && service != Service::Unseen {
+            let unseen = Entry::new(at, failed_until, Service::Unseen);
+            self.body.entries.push(unseen);
+        }
         self.body.entries.push(Entry::new(at, end, service));
         if recovery.served_since > end && service != Service::Unseen {
             self.body.entries.push(Entry::new(at, end, Service::Unseen));
@@ -49,17 +60,24 @@ impl Log {
         }
     }
 
-    /// Ends the fault from before a maintenance, which continues. The entry of the recovery has no length.
+    /// Ends the fault from before a maintenance, which continues. The entry of the recovery has no length,
+    /// unless the probes had succeeded before the maintenance began.
     pub(super) fn end_failure_in_maintenance(&mut self, at: Ms, recovered_at: Ms, end: Service) {
-        if let [.., before, last] = self.body.entries[..]
-            && last.service == Service::Maintenance
-            && !before.service.is_serving()
-        {
+        let entries = &mut self.body.entries;
+        let [.., before, last] = entries[..] else {
+            return;
+        };
+        if last.service != Service::Maintenance || before.service.is_serving() {
+            return;
+        }
+
+        if before.service.is_failing() && recovered_at < last.from {
+            let recovery = Entry::new(last.at, recovered_at.max(before.from), end);
+            entries.insert(entries.len() - 1, recovery);
+        } else {
             let from = recovered_at.clamp(last.from, at.max(last.from));
             let entry = |service| Entry::new(at.max(last.at), from, service);
-            self.body
-                .entries
-                .extend([entry(end), entry(Service::Maintenance)]);
+            entries.extend([entry(end), entry(Service::Maintenance)]);
         }
     }
 

@@ -96,6 +96,42 @@ fn a_recovery_during_maintenance_ends_the_outage() {
     );
 }
 
+/// Returns a transition at a minute that records its episode's times, as minutes before it.
+fn recovery(minute: Ms, verdict: Verdict, reason: &str, ages: &[(&str, Ms)]) -> Transition {
+    let ages = ages.iter().map(|(name, age)| (*name, age * MINUTE));
+    let ages = serde_json::from_value(serde_json::Value::from_iter(ages)).unwrap();
+    let mut change = transition(at(minute), verdict, reason);
+    verdict::internal::add_ages(&mut change.evidence, Some(ages));
+    change
+}
+
+#[test]
+fn a_recovery_before_maintenance_counts_although_its_verdict_came_later() {
+    let mut world = World::new();
+    world.set(10, Outage, "").set(20, Maintenance, "");
+    let repaired = recovery(22, Maintenance, "recovered", &[("recovered", 5)]);
+    world.log.handle_transition(&repaired);
+    world.set(70, Up, "");
+    assert_eq!(world.outages(), [full(10..17)]);
+    assert_eq!(world.totals().maintenance, 50 * MINUTE);
+}
+
+#[test]
+fn an_outage_does_not_last_through_the_probes_that_nobody_made() {
+    let ages = [
+        ("failed_since", 21),
+        ("recovered", 1),
+        ("unprobed_since", 4),
+    ];
+    for (ages, down, up) in [(&ages[..], 17, 80), (&ages[..2], 20, 80)] {
+        let mut world = World::new();
+        world.set(10, Outage, "");
+        world.log.handle_transition(&recovery(31, Up, "", ages));
+        let totals = world.totals();
+        assert_eq!((totals.down / MINUTE, totals.up / MINUTE), (down, up));
+    }
+}
+
 #[test]
 fn an_outage_is_unobserved_once_its_agents_are_silent() {
     let mut world = World::new();

@@ -18,6 +18,8 @@ pub struct EpisodeAges {
     pub(crate) failed_since: Option<Ms>,
     pub(crate) recovered: Option<Ms>,
     pub(crate) served_since: Option<Ms>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unprobed_since: Option<Ms>,
 }
 
 /// The end of the failures that preceded a transition.
@@ -27,6 +29,8 @@ pub struct Recovery {
     pub at: Ms,
     /// Since when probes had failed without a pause until `at`. `None` if no probe failed just before it.
     pub failed_since: Option<Ms>,
+    /// When the probe after the last failure was due, if none ran from then until `at`.
+    pub unprobed_since: Option<Ms>,
     /// Since when probes have been answered without a pause. It follows `at` if the agents stopped meanwhile.
     pub served_since: Ms,
 }
@@ -42,6 +46,7 @@ impl Recovery {
         Some(Self {
             at,
             failed_since: ages.failed_since.map(time),
+            unprobed_since: ages.unprobed_since.map(time),
             served_since: ages.served_since.map_or(at, time),
         })
     }
@@ -67,6 +72,9 @@ impl EpisodeAges {
             failed_since: recovery.and_then(|recovery| recovery.failed_since).map(age),
             recovered: recovery.map(|recovery| age(recovery.at)),
             served_since: recovery.map(|recovery| age(recovery.served_since)),
+            unprobed_since: recovery
+                .and_then(|recovery| recovery.unprobed_since)
+                .map(age),
         };
         (ages != Self::default()).then_some(ages)
     }
@@ -78,8 +86,9 @@ impl EpisodeAges {
             self.recovered,
             self.served_since,
         ];
+        let ages = ages.into_iter().chain(self.unprobed_since.map(Some));
         let ages = ages.map(|age| age.map(|age| age.to_string()).unwrap_or_default());
-        ages.join(":")
+        Vec::from_iter(ages).join(":")
     }
 
     pub(super) fn from_code(code: &str) -> Self {
@@ -90,6 +99,7 @@ impl EpisodeAges {
             failed_since: next(),
             recovered: next(),
             served_since: next(),
+            unprobed_since: next(),
         }
     }
 }

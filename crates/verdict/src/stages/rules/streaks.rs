@@ -100,6 +100,7 @@ impl Streaks {
             kind,
             first: began,
             last: began,
+            ended: began + seen.took,
             last_prompt: if is_late { 0 } else { began },
             lacks_votes: is_late,
             is_reported: false,
@@ -113,6 +114,7 @@ impl Streaks {
             Some(streak) if streak.is_continued_by(error, began, view.policy.ttl()) => {
                 streak.first = streak.first.min(began);
                 streak.last = streak.last.max(began);
+                streak.ended = streak.ended.max(new.ended);
                 streak.last_prompt = streak.last_prompt.max(new.last_prompt);
                 streak.lacks_votes |= is_late;
                 streak.latest = latest;
@@ -266,6 +268,7 @@ impl Streaks {
         Some(Recovery {
             at,
             failed_since: None,
+            unprobed_since: None,
             served_since: at,
         })
     }
@@ -337,12 +340,15 @@ impl Streaks {
             .min()
             .unwrap_or(view.now);
 
+        let ends = streaks.iter().map(|streak| streak.ended);
+        let next_due = ends.max().map(|ended| ended + view.policy.interval);
         let failures = self.of(view, Kind::Failures, agents).into_iter();
         let until_end =
             failures.filter(|streak| streak.first < at && at <= streak.last + view.policy.ttl());
         Some(Recovery {
             at,
             failed_since: until_end.map(|streak| streak.first).min(),
+            unprobed_since: next_due.filter(|due| *due < at),
             served_since: resumed.max(at),
         })
     }

@@ -27,13 +27,15 @@ pub(super) struct Error {
     pub(super) is_failure: bool,
 }
 
-/// Consecutive errors of one agent. Each time is the start of a probe.
+/// Consecutive errors of one agent. Each time but `ended` is the start of a probe.
 #[derive(Debug)]
 pub(super) struct Streak {
     pub(super) agent: String,
     pub(super) kind: Kind,
     pub(super) first: Ms,
     pub(super) last: Ms,
+    /// When the latest of the probes ended.
+    pub(super) ended: Ms,
     /// The latest error that did not come from a backlog, or 0.
     pub(super) last_prompt: Ms,
     /// Whether some errors are in no vote, because they came late or preceded a pause.
