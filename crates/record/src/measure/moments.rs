@@ -13,7 +13,7 @@ pub(super) struct Vote<'a> {
     pub(super) probe: Probe<'a>,
     /// The number of slots in the agent's run of failures that includes the probe. 0 for a success.
     pub(super) run: u64,
-    /// Whether the probe is the last failure of that run.
+    /// Whether the probe is the last failure of that run, and a success has followed it.
     pub(super) ends_run: bool,
     until: Ms,
 }
@@ -98,9 +98,10 @@ fn votes_of_agent(mut probes: Vec<Probe<'_>>) -> Vec<Vote<'_>> {
         let failures = run.iter().filter(|vote| vote.probe.sighting.is_failure());
         let length = failures.map(|vote| slots(&vote.probe)).sum();
         run.iter_mut().for_each(|vote| vote.run = length);
-        if let Some(last) = run.last_mut() {
-            last.ends_run = length > 0;
-        }
+    }
+    for next in 1..votes.len() {
+        let (vote, following) = (votes[next - 1], votes[next]);
+        votes[next - 1].ends_run = vote.run > 0 && following.run == 0;
     }
     votes
 }

@@ -63,6 +63,18 @@ fn an_agent_that_may_have_lost_its_network_proves_no_outage() {
 }
 
 #[test]
+fn an_outage_that_has_just_begun_does_not_make_an_earlier_one_look_scattered() {
+    let mut world = World::new();
+    world.stop(5..12);
+    for agent in 0..3 {
+        world.probe(agent, 5..14, |minute, number| {
+            fails((8..10).contains(&minute) || number == 17, OwnError)
+        });
+    }
+    assert_eq!(world.measure(0..14).outages(), [full(8..10)]);
+}
+
+#[test]
 fn time_without_probes_stays_unobserved() {
     let mut world = World::new();
     world.stop(5..95);
