@@ -1,6 +1,7 @@
 //! The coordinator benchmark: runs the phases for one size, and names their figures.
 
 mod aged;
+mod flapping;
 mod load;
 mod outage;
 mod reads;
@@ -39,6 +40,7 @@ const OUTAGE_DISK: Row = (
 );
 const STORM_PAGES: Row = ("Outage of 10%: incident to webhook", "p99 5 s");
 const RESTART: Row = ("Restart", "30 s at 100,000");
+const AWAY_PAGES: Row = ("Pages for an outage that starts after a long stop", "");
 const FAILOVER: Row = ("Crash of the leader", "15 s at 10,000");
 const FAILOVER_PAGES: Row = (
     "Pages for an outage that starts at that crash",
@@ -67,6 +69,7 @@ pub(crate) const ROWS: &[Row] = &[
     OUTAGE_DISK,
     STORM_PAGES,
     RESTART,
+    AWAY_PAGES,
     FAILOVER,
     FAILOVER_PAGES,
     MINIMAL,
@@ -90,6 +93,7 @@ enum Phase {
     Outage,
     Count,
     Restart,
+    Away,
     LargeOutage,
 }
 
@@ -111,6 +115,9 @@ pub(crate) struct Options {
     /// days of rollups. Only 100 monitors get those of hours and minutes
     #[arg(long, conflicts_with_all = ["replicas", "interval_seconds"])]
     aged: bool,
+    /// Give each monitor an outage in each month of 400 days, and let 1% of them flap in the steady phase
+    #[arg(long, conflicts_with_all = ["replicas", "aged"])]
+    flapping: bool,
     /// Group outages into a storm incident, as a coordinator does by default. The phases `outage` and
     /// `restart` time a page for each monitor, so only `large-outage` suits it
     #[arg(long)]
@@ -134,6 +141,9 @@ pub(crate) struct Options {
     /// Length of the steady phase
     #[arg(long, default_value_t = 120, value_parser = value_parser!(u64).range(1..))]
     steady_seconds: u64,
+    /// How long the coordinator is stopped in the phase `away`
+    #[arg(long, default_value_t = 3600)]
+    away_seconds: u64,
 }
 
 impl Options {
@@ -157,6 +167,9 @@ impl Options {
         }
         if self.aged {
             heading += ", aged";
+        }
+        if self.flapping {
+            heading += ", flapping";
         }
         heading
     }
@@ -228,6 +241,23 @@ impl Mesh {
     }
 }
 
+/// Runs the steady phase, beside the work that the options add to it.
+async fn steady(mesh: &mut Mesh, options: &Options, table: &mut Table) -> anyhow::Result<()> {
+    let (scraper, length) = (
+        mesh.deployment.client(),
+        Duration::from_secs(options.steady_seconds),
+    );
+    if options.flapping {
+        // The first tool lists are still being uploaded and pinned.
+        tokio::time::sleep(2 * mesh.workload.interval).await;
+    }
+    tokio::select! {
+        result = load::steady(&mut mesh.deployment, &mesh.generator, length, table) => result,
+        result = aged::scrape(scraper), if options.aged => result,
+        never = flapping::flap(&mesh.generator, mesh.workload.interval), if options.flapping => never,
+    }
+}
+
 /// Runs the selected phases with the coordinator in `bin`, and stores its files in `dir`.
 pub(crate) async fn run(
     bin: &Path,
@@ -244,6 +274,8 @@ pub(crate) async fn run(
     load::register(&mesh, Duration::from_secs(options.register_seconds), table).await?;
     if options.aged {
         aged::prepare(&mut mesh, bin, dir, table).await?;
+    } else if options.flapping {
+        flapping::prepare(&mut mesh, bin, dir).await?;
     }
     mesh.generator.set_paused(false);
     let mut idle = None;
@@ -253,14 +285,7 @@ pub(crate) async fn run(
     let pairs = mesh.pairs();
     load::warm_up(&mut mesh, pairs).await?;
     if has(Phase::Steady) {
-        let (scraper, length) = (
-            mesh.deployment.client(),
-            Duration::from_secs(options.steady_seconds),
-        );
-        tokio::select! {
-            result = load::steady(&mut mesh, length, table) => result?,
-            result = aged::scrape(scraper), if options.aged => result?,
-        }
+        steady(&mut mesh, options, table).await?;
         load::memory(&mesh, empty_bytes, table).await?;
     }
     if options.aged {
@@ -289,6 +314,10 @@ pub(crate) async fn run(
             Some(1) => Ok(()),
             Some(_) => recovery::failover(&mut mesh, table).await,
         });
+    }
+    if has(Phase::Away) {
+        let length = Duration::from_secs(options.away_seconds);
+        result = result.and(recovery::away(&mut mesh, length, table).await);
     }
     if has(Phase::LargeOutage) {
         let embedded = options.replicas.is_none().then_some(dir);

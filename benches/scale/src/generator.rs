@@ -106,10 +106,10 @@ impl Generator {
         }
     }
 
-    /// Makes every later probe of the affected monitors fail.
-    pub(crate) fn start_outage(&self, outage: Outage) {
+    /// Makes every later probe of the affected monitors fail, or with `None` succeed again.
+    pub(crate) fn set_outage(&self, outage: Option<Outage>) {
         for agent in &self.agents {
-            agent.lock().outage = Some(outage);
+            agent.lock().outage = outage;
         }
     }
 

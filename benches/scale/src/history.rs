@@ -11,6 +11,7 @@ use store_rocksdb::{Durability, RocksStore};
 use window::Level;
 
 use crate::disk::file_bytes;
+use crate::workload::{Outage, monitor_number};
 
 pub(crate) const SLOS: u32 = 100;
 pub(crate) const INCIDENTS: u64 = 10_000;
@@ -18,6 +19,7 @@ pub(crate) const INCIDENTS: u64 = 10_000;
 const DETAILED_MONITORS: usize = 100;
 const DAYS: u64 = 30;
 const REPORT_DAYS: u64 = 62;
+const RECORD_DAYS: u64 = 400;
 const DAY: u64 = 86_400;
 
 #[derive(Debug, clap::Args)]
@@ -29,6 +31,9 @@ pub(crate) struct Options {
     /// Write only what an uptime report reads: 62 days, with an outage on each
     #[arg(long)]
     for_reports: bool,
+    /// Write only outages: one in each month of 400 days, and one on each day for 1% of the monitors
+    #[arg(long, conflicts_with = "for_reports")]
+    outages: bool,
 }
 
 /// Writes the past, and prints the disk space of a result.
@@ -37,6 +42,7 @@ pub(crate) async fn generate(
         dir,
         agents,
         for_reports,
+        outages,
     }: &Options,
 ) -> anyhow::Result<()> {
     let options = store_rocksdb::Options {
@@ -53,7 +59,14 @@ pub(crate) async fn generate(
     let monitors = store.monitors().await?;
     if *for_reports {
         results::rollups(&store, Level::Day, REPORT_DAYS, &monitors, *agents).await?;
-        return entries::transitions(&store, &monitors).await;
+        return entries::outages(&store, &monitors, 1..=REPORT_DAYS).await;
+    } else if *outages {
+        let (flapping, others): (Vec<_>, Vec<_>) = monitors.into_iter().partition(|monitor| {
+            monitor_number(monitor.id.as_str()).is_ok_and(|number| Outage::Small.affects(number))
+        });
+        entries::outages(&store, &flapping, 1..=RECORD_DAYS).await?;
+        entries::outages(&store, &others, (1..=RECORD_DAYS).step_by(30)).await?;
+        return entries::skip_feed(&store).await;
     }
 
     let detailed = &monitors[..DETAILED_MONITORS.min(monitors.len())];

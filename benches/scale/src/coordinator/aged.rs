@@ -53,26 +53,7 @@ pub(super) async fn prepare(
         wait_until(CATCH_UP_TIMEOUT, is_tracked).await?,
         "the SLOs are still backfilling"
     );
-    let replica = &mut mesh.deployment.replicas[0];
-    replica.process.kill();
-    let mut command = tokio::process::Command::new(bin.join("scale-bench"));
-    command
-        .arg("history")
-        .arg(dir)
-        .arg(mesh.workload.agents.to_string());
-    let output = command.kill_on_drop(true).output().await?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    table.set(DISK, String::from_utf8(output.stdout)?.trim().to_owned());
-    replica.respawn()?;
-    phase("catch-up", replica.process.pid());
-    ensure!(
-        replica.wait_until_ready(CATCH_UP_TIMEOUT).await?,
-        "the coordinator is not ready"
-    );
+    table.set(DISK, add_past(mesh, bin, dir, &[]).await?);
     mesh.generator.set_paused(false);
     let (ready, history) = (
         telemetry::clock::wall().to_string(),
@@ -95,6 +76,38 @@ pub(super) async fn prepare(
     // The first tool lists are still being uploaded and pinned.
     tokio::time::sleep(mesh.workload.interval).await;
     Ok(())
+}
+
+/// Stops the coordinator, runs `scale-bench history` with `options`, and starts it again. Returns that
+/// command's output.
+pub(super) async fn add_past(
+    mesh: &mut Mesh,
+    bin: &Path,
+    dir: &Path,
+    options: &[&str],
+) -> anyhow::Result<String> {
+    let replica = &mut mesh.deployment.replicas[0];
+    replica.process.kill();
+    let mut command = tokio::process::Command::new(bin.join("scale-bench"));
+    command
+        .arg("history")
+        .arg(dir)
+        .arg(mesh.workload.agents.to_string())
+        .args(options);
+    let output = command.kill_on_drop(true).output().await?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+
+    replica.respawn()?;
+    phase("catch-up", replica.process.pid());
+    ensure!(
+        replica.wait_until_ready(CATCH_UP_TIMEOUT).await?,
+        "the coordinator is not ready"
+    );
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
 async fn add_resources(client: &mut Client, monitors: u32) -> anyhow::Result<()> {

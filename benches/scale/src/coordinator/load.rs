@@ -7,6 +7,8 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{CHANGE, LOAD, MEMORY, Mesh, REGISTER, REPLICA_MEMORY, RESULT_CPU};
+use crate::deployment::Deployment;
+use crate::generator::Generator;
 use crate::process::{cpu_time, resident_bytes, wait_until};
 use crate::table::{Table, count, megabytes, phase, progress, time};
 use crate::workload::{Outage, monitor_name, monitor_path};
@@ -92,18 +94,19 @@ pub(super) async fn catch_up(mesh: &Mesh) -> anyhow::Result<()> {
 
 /// Divides all CPU time of a period by the results that were acknowledged in it.
 pub(super) async fn steady(
-    mesh: &mut Mesh,
+    deployment: &mut Deployment,
+    generator: &Generator,
     length: Duration,
     table: &mut Table,
 ) -> anyhow::Result<()> {
-    phase("steady", mesh.deployment.pid());
-    let cpu_times = |mesh: &Mesh| -> anyhow::Result<[Duration; 3]> {
-        let (deployment, own) = (&mesh.deployment, cpu_time(std::process::id())?);
+    phase("steady", deployment.pid());
+    let cpu_times = |deployment: &Deployment| -> anyhow::Result<[Duration; 3]> {
+        let own = cpu_time(std::process::id())?;
         Ok([deployment.cpu_time()?, deployment.database_cpu_time()?, own])
     };
-    let (before, cpu_before) = (mesh.generator.counts(), cpu_times(mesh)?);
-    wait_until(length, async || mesh.deployment.check().map(|()| false)).await?;
-    let (after, cpu_after) = (mesh.generator.counts(), cpu_times(mesh)?);
+    let (before, cpu_before) = (generator.counts(), cpu_times(deployment)?);
+    wait_until(length, async || deployment.check().map(|()| false)).await?;
+    let (after, cpu_after) = (generator.counts(), cpu_times(deployment)?);
     let results = after.acknowledged_results - before.acknowledged_results;
     ensure!(
         results > 0,
@@ -112,7 +115,7 @@ pub(super) async fn steady(
     );
     let cpu = std::array::from_fn(|n| cpu_after[n].saturating_sub(cpu_before[n]));
     let [all, database, own] = cpu.map(|cpu| time(cpu.div_f64(results as f64)));
-    if mesh.deployment.is_cluster() {
+    if deployment.is_cluster() {
         table.set(RESULT_CPU, format!("{all}, of which PostgreSQL {database}"));
     } else {
         table.set(RESULT_CPU, all);

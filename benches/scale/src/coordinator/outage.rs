@@ -82,7 +82,7 @@ pub(super) async fn compare(
 /// Starts the outage, which does not end, and waits for its pages.
 pub(super) async fn measure(mesh: &Mesh, name: &str) -> anyhow::Result<Figures> {
     phase(name, mesh.deployment.pid());
-    mesh.generator.start_outage(Outage::Small);
+    mesh.generator.set_outage(Some(Outage::Small));
     let failing: Vec<u32> = mesh.workload.failing().collect();
     let (mut client, mut pages) = (mesh.deployment.client(), Vec::new());
     // Polls one monitor at a time, which adds little load. The times come from the transitions.
@@ -136,7 +136,7 @@ pub(super) async fn measure_large(
     let failing = (0..mesh.workload.monitors)
         .filter(|it| Outage::Large.affects(*it))
         .count();
-    mesh.generator.start_outage(Outage::Large);
+    mesh.generator.set_outage(Some(Outage::Large));
     let is_declared = wait_until(2 * VERDICT_TIMEOUT, async || {
         tokio::time::sleep(Duration::from_secs(5)).await;
         Ok(super::reads::all_statuses(mesh, "&verdict=outage").await?.0 == failing)

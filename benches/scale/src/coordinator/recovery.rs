@@ -1,4 +1,4 @@
-//! The phases that kill a coordinator under load: a restart, and a failover in a cluster.
+//! The phases that kill a coordinator under load: a restart, a long stop, and a failover in a cluster.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use tokio::time::{Instant, sleep};
 
 use super::load::CATCH_UP_TIMEOUT;
-use super::{FAILOVER, FAILOVER_PAGES, Mesh, RESTART, reads};
+use super::{AWAY_PAGES, FAILOVER, FAILOVER_PAGES, Mesh, RESTART, reads};
 use crate::client::Client;
 use crate::process::wait_until;
 use crate::table::{Table, count, percentiles, phase, time};
@@ -44,6 +44,26 @@ pub(super) async fn restart(mesh: &mut Mesh, table: &mut Table) -> anyhow::Resul
     table.set(RESTART, format!("{ready} (agents {state} after {elapsed})"));
     let lost = generator.counts().lost_records;
     ensure!(lost == 0, "the restart lost {lost} acknowledged records");
+    Ok(())
+}
+
+/// Stops the coordinator while the agents spool, and times the pages for an outage that starts when it
+/// is ready again.
+pub(super) async fn away(
+    mesh: &mut Mesh,
+    length: Duration,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    let replica = &mut mesh.deployment.replicas[0];
+    replica.process.kill();
+    sleep(length).await;
+    replica.respawn()?;
+    phase("after the stop", replica.process.pid());
+    ensure!(
+        replica.wait_until_ready(RESTART_TIMEOUT).await?,
+        "the coordinator is not ready"
+    );
+    table.set(AWAY_PAGES, time_pages(mesh).await?);
     Ok(())
 }
 
@@ -109,7 +129,7 @@ pub(super) async fn failover(mesh: &mut Mesh, table: &mut Table) -> anyhow::Resu
 /// Makes another 1% of the monitors fail now, and describes when they are paged.
 async fn time_pages(mesh: &Mesh) -> anyhow::Result<String> {
     let started = telemetry::clock::wall();
-    mesh.generator.start_outage(Outage::Doubled);
+    mesh.generator.set_outage(Some(Outage::Doubled));
     let is_new = |it: &u32| Outage::Doubled.affects(*it) && !Outage::Small.affects(*it);
     let failing = Vec::from_iter((0..mesh.workload.monitors).filter(is_new));
     let is_paged = async || Ok(failing.iter().all(|it| mesh.webhook.arrival(*it).is_some()));

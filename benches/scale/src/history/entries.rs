@@ -1,6 +1,8 @@
 //! Generates the counts of SLOs and past incidents, in the coordinator's stored formats. The
 //! benchmark reads both back through the API.
 
+use std::collections::BTreeSet;
+
 use api_types::Time;
 use api_types::incidents::IncidentEvidence;
 use incident::internal::Engine;
@@ -10,7 +12,7 @@ use serde_json::{Value, json};
 use store::{Collection, Store as _, Transaction};
 use store_rocksdb::RocksStore;
 
-use super::{DAY, DAYS, INCIDENTS, REPORT_DAYS, SLOS, now};
+use super::{DAY, DAYS, INCIDENTS, SLOS, now};
 use crate::workload::monitor_name;
 
 /// A collection, an ID and a value.
@@ -44,19 +46,18 @@ pub(super) async fn slo_buckets(store: &RocksStore, per_minute: u64) -> anyhow::
     Ok(())
 }
 
-/// Gives each monitor an outage of a minute on each day.
-pub(super) async fn transitions(
+/// Gives each monitor an outage of a minute on some days, which are counted backwards from today.
+pub(super) async fn outages(
     store: &RocksStore,
     monitors: &[model::Monitor],
+    days_ago: impl Iterator<Item = u64>,
 ) -> anyhow::Result<()> {
     let evidence = json!({
         "rule": "1", "quorum": 2, "about": "protocol", "independent": 2, "independent_eligible": 2,
         "independent_failing": 0, "independent_ok": 0, "failing": [], "ok": [], "abstaining": [],
         "span_ms": 0, "explanations": [], "ttl_ms": 0,
     });
-    let days = (1..=REPORT_DAYS)
-        .rev()
-        .map(|ago| (now() - ago * DAY) * 1000);
+    let days = BTreeSet::from_iter(days_ago.map(|ago| (now() - ago * DAY) * 1000)).into_iter();
     let changes = days.flat_map(|at| [(at, "up", "outage"), (at + MINUTE, "outage", "up")]);
     let rows = Vec::from_iter(changes.map(|(at, previous, verdict)| {
         json!({ "version": 1, "change": {
@@ -80,6 +81,16 @@ pub(super) async fn transitions(
                     .await?
             );
         }
+    }
+    Ok(())
+}
+
+/// Moves every consumer to the end of the feed, so that old outages open no incidents.
+pub(super) async fn skip_feed(store: &RocksStore) -> anyhow::Result<()> {
+    let head = *store.feed_head().borrow();
+    for (consumer, position) in store.consumers().await? {
+        let transaction = Transaction::new().advance_cursor(consumer, position, head);
+        anyhow::ensure!(store.commit(transaction).await?.is_committed());
     }
     Ok(())
 }
