@@ -219,10 +219,10 @@ async fn a_deleted_monitor_can_be_corrected_until_its_log_is_erased() {
     scene
         .expect("monitor erase docs", false, "pass --yes")
         .await;
-    scene.expect(erase, true, "log erased").await;
-    scene.expect(erase, false, "there is no log").await;
+    scene.expect(erase, true, "record erased").await;
+    scene.expect(erase, false, "there is no record").await;
     scene.expect(&outage, false, "no monitor named").await;
-    scene.assert_audited("eraseLog", "docs").await;
+    scene.assert_audited("eraseRecord", "docs").await;
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use verdict::Ms;
 
 use crate::clock_steps::{ClockSteps, Step};
 
-/// A shorter interruption is no gap, because the probes before it are still recent.
+/// A shorter interruption is not a gap, because the probes before it are still recent.
 const MIN_GAP: Ms = 15_000;
 /// Maximum number of gaps. Beyond it, the two closest are joined.
 const MAX_GAPS: usize = 500;

@@ -106,7 +106,7 @@ pub(super) async fn list(
         ]
     }));
     output.print(&response.parse::<Value>()?, &table(&rows))?;
-    let hint = "there is no correction; `parallax maintenance --past` and `parallax incident create --past` declare one";
+    let hint = "no corrections exist; declare one with `parallax maintenance --past` or `parallax incident create --past`";
     output.explain_empty(corrections.is_empty(), hint);
     Ok(())
 }

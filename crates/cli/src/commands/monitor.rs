@@ -50,7 +50,7 @@ enum Command {
     Maintenance(maintenance::MaintenanceArgs),
     /// Delete monitors. Reports keep their past for 400 days, unless you erase it
     Delete(delete::DeleteArgs),
-    /// Erase the log of a deleted monitor, which reports and status pages read. Needs the admin scope
+    /// Erase the record of a deleted monitor, which reports and status pages read. Needs the admin scope
     Erase(erase::EraseArgs),
     /// Write monitors as a file for `apply`, with placeholders for their secrets
     Export(export::ExportArgs),

@@ -1,4 +1,4 @@
-//! Handlers that correct the past, and that erase the log of a deleted monitor.
+//! Handlers that correct the past, and that erase the record of a deleted monitor.
 
 mod request;
 
@@ -227,17 +227,21 @@ pub(super) async fn withdraw(
     Ok((StatusCode::NO_CONTENT, audit_target(&shown)).into_response())
 }
 
-pub(super) async fn erase_log(State(state): Shared, Id(name): Id) -> Result<StatusCode, Problem> {
+pub(super) async fn erase_record(
+    State(state): Shared,
+    Id(name): Id,
+) -> Result<StatusCode, Problem> {
     let id = parse_id(&name)?;
     if state.store.monitor(&id).await?.is_some() {
         let detail = format!(
-            "the monitor `{id}` exists, and only the log of a deleted monitor can be erased; run \
+            "the monitor `{id}` exists, and only the record of a deleted monitor can be erased; run \
              `parallax monitor delete {id}` first"
         );
         return Err(Problem::new(StatusCode::CONFLICT, "monitor-exists", detail));
     }
     if !state.features.record.erase(&id).await? {
-        let detail = format!("there is no log of `{id}`; it was erased, or the name is misspelled");
+        let detail =
+            format!("there is no record of `{id}`; it was erased, or the name is misspelled");
         return Err(Problem::new(
             StatusCode::NOT_FOUND,
             "no-such-resource",

@@ -1,4 +1,4 @@
-//! `parallax monitor erase`: erases the log of a deleted monitor.
+//! `parallax monitor erase`: erases the record of a deleted monitor.
 
 use clap::Args;
 use serde_json::json;
@@ -27,14 +27,14 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), Error> {
     let question = format!("Erase the past of {name} from reports and status pages permanently?");
     if !args.yes && !prompt::confirm(&question) {
         return Err(Error::Usage(format!(
-            "nothing was erased; pass --yes to erase the log of {name} permanently"
+            "nothing was erased; pass --yes to erase the record of {name} permanently"
         )));
     }
 
-    let request = Request::delete(&monitor_path(&args.monitor, "/log"));
+    let request = Request::delete(&monitor_path(&args.monitor, "/record"));
     args.api.send(&request).await?;
     let result = json!({ "id": args.monitor, "erased": true });
     Ok(args
         .output
-        .print(&result, &format!("{name}: log erased\n"))?)
+        .print(&result, &format!("{name}: record erased\n"))?)
 }

@@ -33,13 +33,13 @@ pub(super) fn operations() -> [Operation; 4] {
             )
             .response_with(NO_CONTENT, Body::Empty),
         Operation::delete(
-            "/api/v1/monitors/{id}/log",
+            "/api/v1/monitors/{id}/record",
             Key(Admin, MonitorInPath),
-            corrections::erase_log,
+            corrections::erase_record,
         )
         .named(
-            "eraseLog",
-            "Erase the log of a deleted monitor. This cannot be undone.",
+            "eraseRecord",
+            "Erase the record of a deleted monitor. This cannot be undone.",
         )
         .response_with(NO_CONTENT, Body::Empty)
         .errors(&[StatusCode::CONFLICT, INVALID]),

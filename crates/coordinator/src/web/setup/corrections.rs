@@ -48,7 +48,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
     let parent = ("/ui/maintenance", "Maintenance");
     let mut form = Form::new(&visit, Scope::Read, LIST.0, LIST.1, parent)?;
     let DeclaredCorrections { corrections } = visit.api.get("/corrections").await?;
-    form.content.intro = "Maintenance and outages that were declared afterwards. Reports, status pages and SLOs include them.";
+    form.content.intro = "Maintenance and outages that were declared afterwards. Reports and status pages include them.";
     if corrections.len() > MAX_SHOWN {
         form.content.warnings.push(format!(
             "These are the latest {MAX_SHOWN}. `parallax correction list` shows all."
@@ -90,7 +90,7 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
 }
 
 fn declare_fields(form: &mut Form<'_>) {
-    form.content.intro = "This changes reports, status pages and SLOs. It sends no alert, and you can withdraw it later.";
+    form.content.intro = "This changes reports and status pages, and maintenance also changes SLOs. It sends no alert, and you can withdraw it later.";
     let kinds = options([("maintenance", "Maintenance"), ("outage", "An outage")]);
     form.row([field(
         "kind",
