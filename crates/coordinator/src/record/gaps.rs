@@ -17,8 +17,6 @@ const GAPS: Table<Gaps> = Table::named("status-page-gaps", OnCorrupt::Skip);
 /// an older release has written that row since.
 const PROGRESS: Table<(Progress, Progress)> = Table::named("ticks-unsynced", OnCorrupt::Ignore);
 const ID: &str = "coordinator";
-/// How often [`GAPS`] is written without a new gap. Releases up to 0.6.0 read only that table.
-const REWRITE_INTERVAL: Ms = 600_000;
 /// The gaps of the shards that have had any, by number.
 const SHARD_GAPS: Table<Gaps> = Table::named("record-shard-gaps", OnCorrupt::Skip);
 const TICK: Duration = Duration::from_secs(1);
@@ -56,7 +54,7 @@ impl GapRecorder {
 
     /// Records until it is aborted. Unstored changes are retried with the next tick.
     pub(super) async fn run(&self, store: &DynStore, status: &StatusReader) {
-        // A slow store is no gap, so the ticks do not wait for it.
+        // The ticks do not wait for the store, because its delays must not count as a gap.
         let tick = async {
             loop {
                 let (_, now) = self.tick(status);
@@ -142,7 +140,6 @@ impl GapRecorder {
             let mut advanced = stored.clone();
             advanced.set_progress(current.progress());
             advanced == current
-                && current.last_tick() < stored.last_tick().map(|at| at + REWRITE_INTERVAL)
         });
 
         let transaction = match &unchanged {
