@@ -6,6 +6,7 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use model::internal::short_duration;
 
+use super::slo::indicator_text;
 use crate::api::{Error, Options, Request, with_query};
 use crate::table::{join, millis, optional, prose, seconds, table, text};
 use crate::time_arg::TimeArg;
@@ -194,12 +195,11 @@ fn affected(outage: &Outage) -> String {
 
 fn slo_rows(monitor: &MonitorReport) -> impl Iterator<Item = [String; 5]> {
     monitor.slos.iter().map(|slo| {
-        let mark = if slo.estimated { " (estimated)" } else { "" };
         [
             text(&monitor.monitor),
             text(&slo.name),
             format!("{}%", slo.objective),
-            optional(slo.indicator.map(|indicator| format!("{indicator}%{mark}"))),
+            indicator_text(slo.indicator, slo.estimated),
             text(slo.outcome()),
         ]
     })

@@ -12,6 +12,7 @@ use super::resource::DeleteArgs;
 use crate::api::{Error, Options, Request, segment, with_query};
 use crate::data_format::DataFormat;
 use crate::{exit, output, style};
+pub(super) use text::indicator_text;
 
 /// Arguments of `parallax slo`.
 #[derive(Debug, Args)]

@@ -156,17 +156,15 @@ fn objective(slo: &SloStatus) -> String {
     format!("{}% {}d", slo.objective, slo.window_days)
 }
 
-/// Formats the indicator. It is rounded down, so that a missed objective never appears to be met.
 fn indicator(figures: &SloFigures) -> String {
-    let note = if figures.estimated {
-        " (estimated)"
-    } else {
-        ""
-    };
+    indicator_text(figures.indicator, figures.estimated)
+}
+
+/// Formats an indicator. It is rounded down, so that a missed objective never appears to be met.
+pub(crate) fn indicator_text(indicator: Option<f64>, is_estimated: bool) -> String {
+    let note = if is_estimated { " (estimated)" } else { "" };
     let percent = |value: f64| format!("{}%{note}", (value * 1e4 + 1e-6).floor() / 1e4);
-    figures
-        .indicator
-        .map_or_else(|| "no data".to_owned(), percent)
+    indicator.map_or_else(|| "no data".to_owned(), percent)
 }
 
 fn budget(figures: &SloFigures) -> String {
