@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::agent::{Agent, Command, Probe};
 use super::script::{AGENTS, Edit, Interruption, Script, Span, Time, Visit, timestamp};
+use super::surfaces::parse_time;
 
 /// The name of the monitor, its SLO and its status page.
 pub(super) const NAME: &str = "docs";
@@ -34,7 +35,7 @@ enum Action {
     Request(&'static str, String, Value),
     SetInterval(Time),
     CreateMonitor,
-    /// Marks the incidents of this span as false alarms.
+    /// Marks the incidents that began in this span as false alarms.
     MarkFalseAlarm(Span),
 }
 
@@ -167,7 +168,10 @@ impl Mesh {
             Action::MarkFalseAlarm(span) => {
                 let [from, to] = [span.start, span.end].map(timestamp);
                 let query = format!("incidents?kind=availability&from={from}&to={to}");
-                for incident in self.get(&query).await["incidents"].as_array().unwrap() {
+                let list = self.get(&query).await;
+                // An incident of the previous visit can have been resolved only in this one.
+                let is_new = |it: &&Value| parse_time(it["since"].as_str().unwrap()) >= span.start;
+                for incident in list["incidents"].as_array().unwrap().iter().filter(is_new) {
                     let path = format!("incidents/{}/false-alarm", incident["id"]);
                     self.call("PUT", &path, json!({"reason": "A test"})).await;
                 }
