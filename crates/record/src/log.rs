@@ -91,6 +91,9 @@ pub struct Head {
     /// Since when the shares of faults remain to be measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     unmeasured_since: Option<Ms>,
+    /// The time before this keeps the figures of an earlier release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_until: Option<Ms>,
     /// The days that have a row with entries, and those whose row has none.
     days: BTreeSet<DayNumber>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -149,6 +152,9 @@ impl Log {
             self.end_failure(at, recovery, service);
         }
         self.push(at, it.since.min(at), service);
+        if let Some(recovery) = it.recovery {
+            self.end_outage_with_its_probes(recovery);
+        }
         if it.cause == Cause::NoVerdict {
             self.note_last_result(at, it.since);
         }
@@ -167,7 +173,9 @@ impl Log {
             return 0;
         }
         let it = Assessment::of(transition);
-        let recovery = it.recovery.map(|it| it.failed_since.unwrap_or(it.at));
+        let recovery = it
+            .recovery
+            .map(|it| it.failed_since.or(it.unprobed_since).unwrap_or(it.at));
         recovery.unwrap_or(transition.at).min(it.since)
     }
 
@@ -236,7 +244,7 @@ impl Log {
         };
 
         let mut entry = Entry::new(at.max(earliest), from, service);
-        // Failures during maintenance were announced, and are no part of the outage after it.
+        // Failures during maintenance were announced, and are not part of the outage after it.
         if service.is_failing() && previous != Service::Maintenance {
             entry.began = Some(evidence_ended.max(run_start)).filter(|began| *began < from);
         }

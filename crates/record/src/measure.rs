@@ -99,6 +99,7 @@ pub fn measure(
     let mut late = Vec::from_iter(probes.iter().filter(|it| it.is_late).map(|it| it.at));
     late.sort_unstable();
 
+    let start = period.start.max(verdicts.kept_until);
     let mut slices = Vec::<Slice<'_>>::new();
     for (moment, state) in moments.iter().zip(states) {
         // The probes around a backlog cover its edges.
@@ -106,9 +107,12 @@ pub fn measure(
         let nearest = late.get(late.partition_point(|at| at + reach < moment.period.start));
         let is_near_backlog = nearest.is_some_and(|at| *at <= moment.period.end + reach);
 
-        let own = moment.period.start.max(period.start)..moment.period.end.min(period.end);
+        let is_served = moment.votes.iter().all(|vote| vote.run == 0);
+        let own = moment.period.start.max(start)..moment.period.end.min(period.end);
         for (part, span) in verdicts.within(&own) {
-            let fill = state.filter(|_| span.service == Service::Unseen && is_near_backlog);
+            let lacks_verdict =
+                span.service == Service::Unseen || is_served && span.is_resumed_outage();
+            let fill = state.filter(|_| lacks_verdict && is_near_backlog);
             if fill.is_none() && !span.service.is_serving() && span.service != Service::Partial {
                 continue;
             }

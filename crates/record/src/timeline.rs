@@ -104,6 +104,11 @@ impl Span {
         self.is_in_gap && self.service == Service::Unseen && self.source != Source::FalseAlarm
     }
 
+    /// Returns whether an outage only continues from before a gap, so that it may have ended meanwhile.
+    pub(crate) fn is_resumed_outage(&self) -> bool {
+        self.is_resumed && self.service == Service::Down
+    }
+
     /// Returns why the probes of this time count in no SLO, if they do not.
     #[must_use]
     pub fn exclusion(&self) -> Option<Exclusion> {
@@ -135,6 +140,8 @@ pub struct Timeline {
     /// Oldest first.
     spans: Vec<Span>,
     pub(crate) faults: Vec<Fault>,
+    /// Nothing before this time is measured.
+    pub(crate) kept_until: Ms,
     /// The latest change of the state.
     latest: Option<Entry>,
     /// Whether the monitor is being evaluated.
@@ -174,6 +181,7 @@ impl Timeline {
             latest: entries.last().copied(),
             spans: entries.into_iter().map(Span::new).collect(),
             faults: log.faults().cloned().collect(),
+            kept_until: log.head.kept_until.unwrap_or(0),
             is_current: context.verdict.is_some() && !is_in_gap,
             visible_from: 0,
             now,

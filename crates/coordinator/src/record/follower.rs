@@ -1,6 +1,6 @@
 //! Writes the logs from the feed, the maintenance and the access histories.
 //!
-//! The follower is no registered consumer, so it never holds entries in the feed. If the feed has lost
+//! The follower is not a registered consumer, so it never holds entries in the feed. If the feed has lost
 //! any, as it has at the upgrade, the follower catches up from each monitor's stored transitions.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -311,6 +311,9 @@ impl Record {
             } else if *number > 1 && history.name.cursor.is_none() {
                 history.name.truncated_at = Some(first.at);
             }
+        }
+        if is_new {
+            history.log.begin_migration(self.started_after);
         }
         self.apply_transitions(history, new);
 

@@ -90,6 +90,7 @@ impl Log {
         });
         self.end_fault(step.from.min(step.to));
         self.head.unmeasured_since = continued.as_ref().map(|_| step.to);
+        self.head.kept_until = self.head.kept_until.map(|until| until.min(step.to));
         self.head.fault = continued;
     }
 

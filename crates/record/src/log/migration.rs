@@ -45,6 +45,12 @@ impl From<PageLog> for Log {
 }
 
 impl Log {
+    /// Declares that an earlier release has stored the transitions before `until`. Call this before they
+    /// are applied, and [`Self::keep_figures`] afterwards.
+    pub const fn begin_migration(&mut self, until: Ms) {
+        self.head.kept_until = Some(until);
+    }
+
     /// Makes the time before `until` keep the figures that an earlier release gave it. `latest` is the
     /// monitor's latest transition.
     ///
@@ -67,6 +73,8 @@ impl Log {
         if let Some(latest) = latest {
             self.follow_fault(latest, &Assessment::of(latest));
         }
+        let has_past = self.body.entries.first().is_some_and(|it| it.at < until);
+        self.head.kept_until = has_past.then_some(until);
         self.head.unmeasured_since = self.head.fault.as_ref().map(|_| until);
     }
 }

@@ -9,7 +9,28 @@ use crate::Service;
 /// A probe can start this long after it was due.
 const START_DELAY: Ms = 1000;
 
+/// Returns when the probes stopped, if they did between the last failure and a recovery.
+fn unprobed_since(recovery: Recovery) -> Option<Ms> {
+    let due = recovery.unprobed_since?;
+    (due + START_DELAY < recovery.at).then_some(due)
+}
+
 impl Log {
+    /// Ends an outage when its probes stopped, if its verdict lasted longer. The log must have the recovery.
+    pub(super) fn end_outage_with_its_probes(&mut self, recovery: Recovery) {
+        let Some(since) = unprobed_since(recovery) else {
+            return;
+        };
+        let entries = &mut self.body.entries;
+        let position = entries.partition_point(|entry| entry.from <= since);
+        if let ([.., before], [next, ..]) = entries.split_at(position)
+            && before.service == Service::Down
+            && next.service != Service::Unseen
+        {
+            entries.insert(position, Entry::new(next.at, since, Service::Unseen));
+        }
+    }
+
     /// Applies a recovery that a transition to `service` has reported at `at`.
     pub(super) fn end_failure(&mut self, at: Ms, recovery: Recovery, service: Service) {
         let end = recovery.at.max(self.head.run_start);
@@ -26,10 +47,7 @@ impl Log {
         };
         let end = end.max(last.from);
         let at = at.max(last.at).max(end);
-        let unprobed = recovery
-            .unprobed_since
-            .filter(|due| due + START_DELAY < end);
-        let failed_until = unprobed.map_or(end, |due| due.max(last.from));
+        let failed_until = unprobed_since(recovery).unwrap_or(end);
         if let Some(start) = self
             .outage_start()
             .zip(recovery.failed_since)
@@ -46,10 +64,6 @@ impl Log {
         };
         if !is_better || service == last.service {
             return;
-        }
-        if last.service == Service::Down && failed_until < end && service != Service::Unseen {
-            let unseen = Entry::new(at, failed_until, Service::Unseen);
-            self.body.entries.push(unseen);
         }
         self.body.entries.push(Entry::new(at, end, service));
         if recovery.served_since > end && service != Service::Unseen {
@@ -71,7 +85,8 @@ impl Log {
             return;
         }
 
-        if before.service.is_failing() && recovered_at < last.from {
+        let is_kept = self.head.kept_until.is_some_and(|until| at < until);
+        if before.service.is_failing() && recovered_at < last.from && !is_kept {
             let recovery = Entry::new(last.at, recovered_at.max(before.from), end);
             entries.insert(entries.len() - 1, recovery);
         } else {

@@ -13,8 +13,8 @@ pub(super) struct Vote<'a> {
     pub(super) probe: Probe<'a>,
     /// The number of slots in the agent's run of failures that includes the probe. 0 for a success.
     pub(super) run: u64,
-    /// Whether the probe is the last failure of that run, and a success has followed it.
-    pub(super) ends_run: bool,
+    /// Whether the probe is the last failure of that run, and successes show both its ends.
+    pub(super) ends_whole_run: bool,
     until: Ms,
 }
 
@@ -83,7 +83,7 @@ fn votes_of_agent(mut probes: Vec<Probe<'_>>) -> Vec<Vote<'_>> {
         Vote {
             probe: *probe,
             run: 0,
-            ends_run: false,
+            ends_whole_run: false,
             until,
         }
     });
@@ -99,9 +99,11 @@ fn votes_of_agent(mut probes: Vec<Probe<'_>>) -> Vec<Vote<'_>> {
         let length = failures.map(|vote| slots(&vote.probe)).sum();
         run.iter_mut().for_each(|vote| vote.run = length);
     }
+    let mut follows_success = false;
     for next in 1..votes.len() {
         let (vote, following) = (votes[next - 1], votes[next]);
-        votes[next - 1].ends_run = vote.run > 0 && following.run == 0;
+        follows_success |= vote.run == 0;
+        votes[next - 1].ends_whole_run = vote.run > 0 && follows_success && following.run == 0;
     }
     votes
 }

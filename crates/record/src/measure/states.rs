@@ -13,7 +13,7 @@ use crate::Service;
 const RUN_FOR_OUTAGE: u64 = 2;
 /// The same if another agent is served. One path loses two probes in a row too easily.
 const RUN_FOR_PARTIAL: u64 = 3;
-/// The same among scattered failures, which form shorter runs by chance.
+/// The same, at most, among scattered failures, which form shorter runs by chance.
 const RUN_AMONG_ERRORS: u64 = 7;
 /// Failures are scattered if one of this many probes is a stray, within this many intervals either way.
 const PROBES_PER_STRAY: usize = 14;
@@ -34,8 +34,9 @@ pub(super) fn of(moments: &[Moment<'_>], quorum: Quorum) -> Vec<Option<Service>>
             starts.partition_point(|at| *at < window.end)
                 - starts.partition_point(|at| *at < window.start)
         };
-        let is_among_errors = count(&strays) >= (count(&probes) / PROBES_PER_STRAY).max(2);
-        state(moment, quorum, is_among_errors)
+        let strays = count(&strays);
+        let is_among_errors = strays >= (count(&probes) / PROBES_PER_STRAY).max(2);
+        state(moment, quorum, is_among_errors.then_some(strays))
     });
     let mut states = Vec::from_iter(states);
     for outage in outages(moments, &states) {
@@ -69,21 +70,18 @@ fn is_stray(moment: &Moment<'_>, vote: &Vote<'_>) -> bool {
     } else {
         RUN_FOR_OUTAGE
     };
-    vote.ends_run && vote.run < shortest
+    vote.ends_whole_run && vote.run < shortest
 }
 
-fn state(moment: &Moment<'_>, quorum: Quorum, is_among_errors: bool) -> Option<Service> {
+/// `strays` is their number around the moment, if it lies among scattered failures.
+fn state(moment: &Moment<'_>, quorum: Quorum, strays: Option<usize>) -> Option<Service> {
     let votes = &moment.votes;
-    let keeps_failing = |vote: &Vote<'_>, run: u64| {
-        vote.run
-            >= if is_among_errors {
-                RUN_AMONG_ERRORS
-            } else {
-                run
-            }
-    };
+    // A short outage leaves one stray for each agent, and must not hide the next outage.
+    let outage_run = strays.map_or(0, |strays| 2 * strays / votes.len()) as u64;
+    let outage_run = outage_run.clamp(RUN_FOR_OUTAGE, RUN_AMONG_ERRORS);
+    let partial_run = strays.map_or(RUN_FOR_PARTIAL, |_| RUN_AMONG_ERRORS);
 
-    if votes.iter().all(|vote| keeps_failing(vote, RUN_FOR_OUTAGE)) {
+    if votes.iter().all(|vote| vote.run >= outage_run) {
         let regions = BTreeSet::from_iter(votes.iter().map(|vote| vote.probe.region));
         let providers = BTreeSet::from_iter(votes.iter().map(|vote| vote.probe.provider));
         // An agent that had lost its own network uploads the same backlog, unless it has canaries.
@@ -93,10 +91,7 @@ fn state(moment: &Moment<'_>, quorum: Quorum, is_among_errors: bool) -> Option<S
         let is_proven =
             regions.len().min(providers.len()) >= quorum.agents || is_attested && !quorum.is_strict;
         is_proven.then_some(Service::Down)
-    } else if votes
-        .iter()
-        .any(|vote| keeps_failing(vote, RUN_FOR_PARTIAL))
-    {
+    } else if votes.iter().any(|vote| vote.run >= partial_run) {
         Some(Service::Partial)
     } else {
         Some(Service::Up)

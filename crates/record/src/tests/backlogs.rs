@@ -75,6 +75,58 @@ fn an_outage_that_has_just_begun_does_not_make_an_earlier_one_look_scattered() {
 }
 
 #[test]
+fn a_short_outage_does_not_hide_the_next_one() {
+    for (agents, short_outages) in [(2, &[4][..]), (3, &[4]), (2, &[2, 5])] {
+        let mut world = World::new();
+        world.stop(1..14);
+        for agent in 0..agents {
+            world.probe(agent, 1..14, |minute, number| {
+                fails(
+                    (8..10).contains(&minute) || short_outages.contains(&number),
+                    OwnError,
+                )
+            });
+        }
+        assert_eq!(
+            world.measure(0..14).outages(),
+            [full(8..10)],
+            "{agents} {short_outages:?}"
+        );
+    }
+}
+
+#[test]
+fn probes_end_an_outage_whose_verdict_has_outlasted_a_stop() {
+    for end in [30, 52] {
+        let mut world = World::new();
+        world.set(10, Outage, "").stop(20..50).set(52, Up, "");
+        for agent in 0..2 {
+            world.probe(agent, 0..110, |minute, _| {
+                fails((10..end).contains(&minute), OwnError)
+            });
+        }
+        assert_eq!(world.measure(0..110).outages(), [full(10..end)]);
+    }
+}
+
+#[test]
+fn a_fault_that_is_open_at_the_upgrade_loses_uptime_only_afterwards() {
+    let mut world = World::new();
+    let regional = transition(at(10), Regional, "server_5xx");
+    world.log.handle_transition(&regional);
+    world.log.keep_figures(at(32), Some(&regional));
+    world.set(52, Up, "");
+    for agent in 0..2 {
+        world.probe(agent, 0..110, |minute, _| {
+            fails(agent == 0 && (10..52).contains(&minute), OwnError)
+        });
+    }
+    let timeline = world.measure(0..110).timeline();
+    assert_eq!(timeline.totals(&minutes(0..32)).lost, 0);
+    assert_eq!(timeline.totals(&minutes(32..100)).lost, 10 * MINUTE);
+}
+
+#[test]
 fn time_without_probes_stays_unobserved() {
     let mut world = World::new();
     world.stop(5..95);

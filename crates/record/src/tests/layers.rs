@@ -107,13 +107,16 @@ fn recovery(minute: Ms, verdict: Verdict, reason: &str, ages: &[(&str, Ms)]) -> 
 
 #[test]
 fn a_recovery_before_maintenance_counts_although_its_verdict_came_later() {
-    let mut world = World::new();
-    world.set(10, Outage, "").set(20, Maintenance, "");
-    let repaired = recovery(22, Maintenance, "recovered", &[("recovered", 5)]);
-    world.log.handle_transition(&repaired);
-    world.set(70, Up, "");
-    assert_eq!(world.outages(), [full(10..17)]);
-    assert_eq!(world.totals().maintenance, 50 * MINUTE);
+    for (upgraded_at, end) in [(5, 17), (80, 20)] {
+        let mut world = World::new();
+        world.log.begin_migration(at(upgraded_at));
+        world.set(10, Outage, "").set(20, Maintenance, "");
+        let repaired = recovery(22, Maintenance, "recovered", &[("recovered", 5)]);
+        world.log.handle_transition(&repaired);
+        world.set(70, Up, "");
+        assert_eq!(world.outages(), [full(10..end)]);
+        assert_eq!(world.totals().maintenance, 50 * MINUTE);
+    }
 }
 
 #[test]
@@ -130,6 +133,40 @@ fn an_outage_does_not_last_through_the_probes_that_nobody_made() {
         let totals = world.totals();
         assert_eq!((totals.down / MINUTE, totals.up / MINUTE), (down, up));
     }
+}
+
+#[test]
+fn an_outage_ends_with_its_probes_before_maintenance() {
+    let mut world = World::new();
+    world.set(10, Outage, "").set(20, Maintenance, "");
+    let ages = [("recovered", 1), ("unprobed_since", 13)];
+    world.log.handle_transition(&recovery(31, Up, "", &ages));
+    assert_eq!(world.outages(), [full(10..18)]);
+}
+
+#[test]
+fn few_probes_in_a_stop_do_not_shorten_an_outage_that_a_transition_proves() {
+    let mut world = World::new();
+    world.set(10, Outage, "").stop(11..30);
+    let ages = [("failed_since", 20), ("recovered", 18)];
+    world.log.handle_transition(&recovery(30, Up, "", &ages));
+    world.probe(0, 11..40, |_, number| {
+        fails(number == 1, Sighting::OwnError)
+    });
+    assert_eq!(world.measure(0..40).outages(), [full(10..12)]);
+}
+
+#[test]
+fn a_false_alarm_covers_the_failures_before_the_first_verdict() {
+    let mut world = World::default();
+    world.set(11, Outage, "").set(30, Up, "");
+    world.annotations.false_alarms.push(minutes(10..30));
+    let exclusion = |minute| world.timeline().at(at(minute)).and_then(Span::exclusion);
+    let false_alarm = Some(Exclusion::FalseAlarm);
+    assert_eq!(
+        [9, 10, 29, 30].map(exclusion),
+        [None, false_alarm, false_alarm, None]
+    );
 }
 
 #[test]

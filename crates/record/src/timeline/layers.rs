@@ -154,7 +154,12 @@ impl Timeline {
                 return;
             }
             let measurement = &measurements[index];
-            if let Some(service) = measurement.fill {
+            // A transition's outage rests on confirmations too, so only a served agent disproves it.
+            let is_proven = span.source == Source::LateResults && span.service == Service::Down;
+            if let Some(service) = measurement
+                .fill
+                .filter(|fill| !(is_proven && fill.is_serving()))
+            {
                 span.set(service, Source::LateResults);
                 span.at = span.from;
                 span.began = None;
@@ -178,6 +183,12 @@ impl Timeline {
     pub(super) fn add_annotations(&mut self, annotations: &Annotations) {
         for period in &annotations.false_alarms {
             self.retract(period);
+            // Its first failures can precede the monitor's first verdict.
+            self.apply(std::iter::once(period), |_, span| {
+                if matches!(span.service, Service::Unmonitored | Service::Unseen) {
+                    span.source = Source::FalseAlarm;
+                }
+            });
         }
         for (correction, period) in &annotations.corrections {
             self.apply(std::iter::once(period), |_, span| match correction {
