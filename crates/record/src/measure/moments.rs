@@ -71,15 +71,15 @@ fn slots(probe: &Probe<'_>) -> u64 {
 
 fn votes_of_agent(mut probes: Vec<Probe<'_>>) -> Vec<Vote<'_>> {
     probes.sort_by_key(|probe| probe.at);
-    let next_starts = probes.iter().skip(1).map(|next| next.at).chain([Ms::MAX]);
-    let votes = probes.iter().zip(next_starts).map(|(probe, next_start)| {
+    let following = probes.iter().skip(1).map(Some).chain([None]);
+    let votes = probes.iter().zip(following).map(|(probe, next)| {
         let due = probe.at + slots(probe) * probe.interval;
-        // One slot can be missed, or move with a new interval.
-        let until = if next_start <= due + probe.interval * 5 / 4 {
-            next_start
-        } else {
-            due
-        };
+        let next = next.filter(|next| {
+            // One slot can be missed, or move with a new interval. Only equal results tell its state.
+            let is_equal = next.sighting.is_failure() == probe.sighting.is_failure();
+            next.at <= due + probe.interval / 4 + Ms::from(is_equal) * probe.interval
+        });
+        let until = next.map_or(due, |next| next.at);
         Vote {
             probe: *probe,
             run: 0,

@@ -77,7 +77,7 @@ fn is_stray(moment: &Moment<'_>, vote: &Vote<'_>) -> bool {
 fn state(moment: &Moment<'_>, quorum: Quorum, strays: Option<usize>) -> Option<Service> {
     let votes = &moment.votes;
     // A short outage leaves one stray for each agent, and must not hide the next outage.
-    let outage_run = strays.map_or(0, |strays| 2 * strays / votes.len()) as u64;
+    let outage_run = strays.map_or(0, |strays| (2 * strays).div_ceil(votes.len())) as u64;
     let outage_run = outage_run.clamp(RUN_FOR_OUTAGE, RUN_AMONG_ERRORS);
     let partial_run = strays.map_or(RUN_FOR_PARTIAL, |_| RUN_AMONG_ERRORS);
 

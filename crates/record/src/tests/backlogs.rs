@@ -127,6 +127,25 @@ fn a_fault_that_is_open_at_the_upgrade_loses_uptime_only_afterwards() {
 }
 
 #[test]
+fn a_success_before_a_missed_slot_does_not_delay_an_outage() {
+    let mut world = World::new();
+    world.stop(5..95);
+    for agent in 0..3 {
+        world.probe(agent, 0..110, |minute, _| {
+            fails((20..40).contains(&minute), OwnError)
+        });
+    }
+    world.probes.retain(|probe| {
+        probe.agent != "c" || !minutes(20..21).contains(&probe.at) || probe.at > at(20) + INTERVAL
+    });
+    let timeline = world.measure(0..110).timeline();
+    assert_eq!(
+        timeline.outages(&minutes(0..100))[0].period,
+        minutes(20..40)
+    );
+}
+
+#[test]
 fn time_without_probes_stays_unobserved() {
     let mut world = World::new();
     world.stop(5..95);

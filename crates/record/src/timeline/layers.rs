@@ -154,11 +154,11 @@ impl Timeline {
                 return;
             }
             let measurement = &measurements[index];
-            // A transition's outage rests on confirmations too, so only a served agent disproves it.
+            // Few probes cannot prove a transition's outage, but only other evidence disproves it.
             let is_proven = span.source == Source::LateResults && span.service == Service::Down;
             if let Some(service) = measurement
                 .fill
-                .filter(|fill| !(is_proven && fill.is_serving()))
+                .filter(|fill| !(is_proven && *fill == Service::Up))
             {
                 span.set(service, Source::LateResults);
                 span.at = span.from;
