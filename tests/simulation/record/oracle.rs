@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 
 use super::agent::Probe;
-use super::script::{Fault, Script, Span, Time, Visit, clock_times, timestamp};
+use super::script::{Fault, INTERVALS, Script, Span, Time, Visit, clock_times, timestamp};
 use super::surfaces::{Shown, Surfaces, parse_time, whole_period};
 use super::truth::State::{Down, Erratic, Maintenance, Regional, Unobserved, Up};
 use super::truth::{Bounds, ROUNDING, State, Truth};
@@ -158,7 +158,10 @@ impl Oracle<'_> {
         // last interval of an outage, in which only some agents have failed.
         let certain_outage = outage.start().max(0.0);
         let most_partial = duration(&[Regional, Erratic, Down]).end() - certain_outage;
-        let partial = *duration(&[Regional]).start()..=most_partial;
+        // Maintenance can cut a fault to less than the two intervals that a verdict needs.
+        let least_partial =
+            Some(*duration(&[Regional]).start()).filter(|it| *it >= INTERVALS[0] as f64);
+        let partial = least_partial.unwrap_or(0.0)..=most_partial;
         for (kind, bounds, field) in [
             (Kind::ReportOutageTime, outage, "outage_seconds"),
             (Kind::ReportPartialOutage, partial, "partial_outage_seconds"),

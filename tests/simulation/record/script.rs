@@ -16,7 +16,7 @@ pub(super) const AGENTS: usize = 4;
 pub(super) const FAULTY_REGION: usize = 0;
 /// 1 April 2026. Every history has a visit across this midnight.
 const MONTH_END: Time = 1_775_001_600;
-const INTERVALS: [Time; 3] = [20, 30, 60];
+pub(super) const INTERVALS: [Time; 3] = [20, 30, 60];
 /// How long the coordinator runs after a fault, a backlog or an edit.
 const SETTLING_TIME: Time = 130;
 /// The additional time that a `degraded` verdict needs to end.

@@ -71,6 +71,9 @@ impl<'a> Truth<'a> {
                     .filter(|edge| (-margin..=margin).contains(&(**edge - at)));
                 let times = nearby.copied().chain([at - margin]);
                 let mut states: Vec<_> = times.map(|time| measured(visit, time)).collect();
+                if is_unnoticed_silence(visit, at) {
+                    states.push(State::Up);
+                }
                 match is_in_maintenance(visit, at) {
                     Some(true) => states = vec![State::Maintenance],
                     None => states.push(State::Maintenance),
@@ -160,6 +163,21 @@ fn contains(span: &Span, at: Time, margin: Time) -> Option<bool> {
 fn is_in_maintenance(visit: &Visit, at: Time) -> Option<bool> {
     let maintenance = visit.maintenance.as_ref();
     maintenance.map_or(Some(false), |span| contains(span, at, ROUNDING))
+}
+
+/// Returns whether all agents of a working server have stopped so shortly before maintenance that they do
+/// not count as silent yet. The verdict then stays.
+fn is_unnoticed_silence(visit: &Visit, at: Time) -> bool {
+    /// Three heartbeats, and their delivery.
+    const SILENCE_TIMEOUT: Time = 47;
+    let (Some((stop, Interruption::AgentStop(AGENTS))), Some(maintenance)) =
+        (&visit.interruption, &visit.maintenance)
+    else {
+        return false;
+    };
+    (stop.start..maintenance.start).contains(&at)
+        && maintenance.start <= stop.start + SILENCE_TIMEOUT
+        && visit.fault_at(stop.start).is_none()
 }
 
 /// Returns the times at which [`measured`] can change.
