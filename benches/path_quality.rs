@@ -10,8 +10,10 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, ensure};
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::{AddressReport, ProbeResult, Timing, handle_result, is_path_finding};
-use verdict::{Attested, Evaluator, Mesh, Ms, Policy, Seen, Witness};
+use verdict::{
+    AddressReport, Attested, Evaluator, Mesh, Ms, Policy, ProbeResult, Seen, Timing, Witness,
+    handle_result, is_path_finding,
+};
 
 const MINUTE: Ms = 60_000;
 const MONTH: Ms = 30 * 24 * 60 * MINUTE;
@@ -107,7 +109,7 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
                 eras: None,
                 seen: &seen,
                 http_status: None,
-                host: verdict::internal::HostFacts::default(),
+                host: verdict::HostFacts::default(),
                 addresses: AddressReport::default(),
                 timing: Some(Timing {
                     round_trip_us,

@@ -3,8 +3,7 @@
 use std::io::Write as _;
 
 use anyhow::Context as _;
-use contract::Surface;
-use contract::internal::review;
+use contract::{Surface, review};
 use serde_json::{Map, json};
 
 const RUNS: u64 = 20;

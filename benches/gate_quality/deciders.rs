@@ -22,7 +22,7 @@ pub(crate) fn gate(mut world: World) -> Outcome {
     agents
         .iter()
         .for_each(|agent| gate.add_agent(agent.clone()));
-    deploy_gate::internal::set_fleet(&mut gate, &agents, false);
+    deploy_gate::set_fleet(&mut gate, &agents, false);
     let mut seconds = 0;
     while gate.is_running() {
         for (n, agent) in agents.iter().enumerate() {

@@ -4,8 +4,7 @@ use std::io::Write as _;
 
 use anyhow::Context as _;
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::handle_result;
-use verdict::{Evaluator, Mesh, Ms, Policy, Seen, SelfTest, Witness};
+use verdict::{Evaluator, Mesh, Ms, Policy, Seen, SelfTest, Witness, handle_result};
 
 use super::measurements;
 

@@ -3,8 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::{AddressReport, ProbeResult, Timing};
-use verdict::{Ms, Seen};
+use verdict::{AddressReport, Ms, ProbeResult, Seen, Timing};
 
 /// Each target has one address.
 const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -45,7 +44,7 @@ pub(crate) fn result<'a>(
         eras: None,
         seen,
         http_status: seen.outcome.reason().and_then(http_status),
-        host: verdict::internal::HostFacts::default(),
+        host: verdict::HostFacts::default(),
         addresses: AddressReport {
             address,
             ..AddressReport::default()

@@ -5,10 +5,10 @@ use std::collections::BinaryHeap;
 
 use model::Outcome;
 use serde_json::json;
-use verdict::internal::{
-    VerdictCause, handle_result, handle_slow_probe, is_path_finding, recorded_first_failure,
+use verdict::{
+    Evaluator, Mesh, Ms, Policy, Seen, VerdictCause, Witness, handle_result, handle_slow_probe,
+    is_path_finding, recorded_first_failure,
 };
-use verdict::{Evaluator, Mesh, Ms, Policy, Seen, Witness};
 
 use super::clock::Clock;
 use super::measurements;

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use model::internal::{LEGACY_UNKNOWN, LEGACY_WORKS};
+use model::{LEGACY_UNKNOWN, LEGACY_WORKS};
 use serde_json::json;
 use support::Probe;
 use testbed::decoy::Decoy;

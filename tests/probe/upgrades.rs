@@ -52,8 +52,8 @@ fn real_upgrades_are_breaking_only_where_a_call_can_fail() {
 
     for (name, narrowed, text) in UPGRADES {
         let [old, new] = ["old", "new"].map(|age| read(&folder, &format!("{name}-{age}")));
-        let drift = contract::internal::diff_with_findings(&old, &new, &MonitorOptions::default());
-        let summary = model::internal::changes(&drift);
+        let drift = contract::diff_with_findings(&old, &new, &MonitorOptions::default());
+        let summary = model::changes(&drift);
 
         let breaking = drift
             .changes

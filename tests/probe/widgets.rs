@@ -4,11 +4,9 @@ mod hosts;
 
 use std::net::Ipv4Addr;
 
-use dial::AddressPolicy;
-use dial::internal::EgressProxy;
-use model::MonitorDefinition;
-use model::internal::{Usage, WidgetReport, WidgetState};
-use probe::internal::{Template, WidgetUris, check_widgets};
+use dial::{AddressPolicy, EgressProxy};
+use model::{MonitorDefinition, Usage, WidgetReport, WidgetState};
+use probe::{Template, WidgetUris, check_widgets};
 use serde_json::{Value, json};
 use support::Probe;
 use support::cli::Cli;

@@ -5,7 +5,7 @@ mod present;
 use std::net::SocketAddr;
 
 use jiff::Timestamp;
-use model::internal::{long_duration, short_duration};
+use model::{long_duration, short_duration};
 use serde_json::{Value, json};
 use support::http_client::{Response, client};
 use support::rig::{ALLOW, Canaries, Rig};

@@ -270,7 +270,7 @@ fn status_pages_are_rendered_without_private_types() {
         .iter()
         .find(|(name, _)| *name == "status-page")
         .unwrap();
-    let private: Vec<String> = (imports.iter().chain(&["internal", "projection"]))
+    let private: Vec<String> = (imports.iter().chain(&["projection"]))
         .map(|name| format!("{}::", name.replace('-', "_")))
         .collect();
     for file in files(&source, &["rs"]) {
@@ -278,7 +278,7 @@ fn status_pages_are_rendered_without_private_types() {
         let is_in = |module| file.with_extension("").starts_with(source.join(module));
         let used = private.iter().find(|path| text.contains(*path));
         assert!(
-            is_in("projection") || is_in("internal") || used.is_none(),
+            is_in("projection") || is_in("lib") || used.is_none(),
             "{} uses {used:?}",
             file.display()
         );
@@ -347,29 +347,6 @@ fn alerting_gains_no_durations() {
         count <= MAX_DURATIONS,
         "{count} durations: replace a rule instead of adding one"
     );
-}
-
-/// The imports at the top of a file then show what it takes from other crates' private interfaces.
-#[test]
-fn internal_items_are_imported() {
-    for file in files(&root().join("crates"), &["rs"]) {
-        let mut parts = file.strip_prefix(root()).unwrap().iter();
-        if file.to_string_lossy().ends_with("tests.rs") || parts.any(|part| part == "tests") {
-            continue;
-        }
-
-        let text = std::fs::read_to_string(&file).unwrap();
-        let code = text.lines().take_while(|line| *line != "#[cfg(test)]");
-        for line in code.map(str::trim_start) {
-            let is_allowed =
-                line.starts_with("//") || line.split(' ').take(2).any(|word| word == "use");
-            assert!(
-                is_allowed || !line.contains("::internal::"),
-                "{}: import the internal item in `{line}`",
-                file.display()
-            );
-        }
-    }
 }
 
 #[test]

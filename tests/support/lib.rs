@@ -176,11 +176,11 @@ impl Probe {
             examines_walls: self.examines_walls,
             wall: telemetry::clock::wall(),
         };
-        let extras = probe::internal::Extras {
+        let extras = probe::Extras {
             checks_other_era: self.checks_both_eras,
             ..Default::default()
         };
-        let surveyed = Box::pin(probe::internal::run(dialer, job, &extras, &self.cancel)).await;
+        let surveyed = Box::pin(probe::run_with(dialer, job, &extras, &self.cancel)).await;
         let probe::Survey { report, era, .. } = surveyed.survey;
         assert_eq!(
             report.total_us,

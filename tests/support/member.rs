@@ -105,10 +105,10 @@ impl Member {
     ///
     /// # Panics
     /// If the coordinator does not acknowledge them.
-    pub async fn upload(&self, slice: rpc::internal::v1::Slice, sent_at_us: u64) {
-        use rpc::internal::v1::evidence_service_client::EvidenceServiceClient;
-        use rpc::internal::v1::report_request::Message;
-        use rpc::internal::v1::{EvidenceFrame, ReportHello, ReportRequest, report_response};
+    pub async fn upload(&self, slice: v1::Slice, sent_at_us: u64) {
+        use rpc::v1::evidence_service_client::EvidenceServiceClient;
+        use rpc::v1::report_request::Message;
+        use rpc::v1::{EvidenceFrame, ReportHello, ReportRequest, report_response};
 
         let (requests, sent) = mpsc::channel(1);
         let send = |message| {

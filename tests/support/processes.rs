@@ -10,10 +10,9 @@ use serde_json::{Value, json};
 use testbed::free_address;
 use testbed::server::Server;
 
-use crate::eventually;
 use crate::http_client::{Response, send};
 use crate::process::{self, Daemon};
-use crate::wait;
+use crate::{eventually, wait};
 
 /// The default regions.
 pub const REGIONS: [&str; 3] = ["ap", "eu", "us"];

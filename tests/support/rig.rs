@@ -10,10 +10,9 @@ use testbed::free_address;
 use testbed::server::{Dialect, Options, Server};
 
 use crate::cli::Cli;
-use crate::eventually;
 use crate::http_client::{Response, send};
 use crate::process::{self, Daemon};
-use crate::wait;
+use crate::{eventually, wait};
 
 /// The arguments with which an agent may probe the server.
 pub const ALLOW: [&str; 2] = ["--allow", "127.0.0.0/8"];

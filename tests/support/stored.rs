@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use prost::Message as _;
-use rpc::internal::v1;
+use rpc::v1;
 use store::Store;
 use store_rocksdb::{Durability, Options, RocksStore};
 

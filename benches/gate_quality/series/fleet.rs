@@ -3,8 +3,7 @@
 use std::f64::consts::TAU;
 use std::time::Duration;
 
-use deploy_gate::Ms;
-use deploy_gate::internal::AgentState;
+use deploy_gate::{AgentState, Ms};
 use fastrand::Rng;
 use model::{Failure, Outcome, Phase, Reason, Step};
 

@@ -6,10 +6,9 @@ use api_types::Time;
 use api_types::deploys::{Deploy, DeployRequest};
 use api_types::gate_evidence::Decision;
 use api_types::gates::GateRequest;
-use assessment::internal::Downtime;
-use deploy_gate::Ms;
-use deploy_gate::internal::{
-    BaselineReader, BreakingChange, History, Observation, PastProbe, Watch, marker_key,
+use assessment::Downtime;
+use deploy_gate::{
+    BaselineReader, BreakingChange, History, Ms, Observation, PastProbe, Watch, marker_key,
     update_marker,
 };
 use model::Outcome;

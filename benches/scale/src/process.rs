@@ -136,7 +136,7 @@ fn status_bytes(pid: u32, field: &str) -> anyhow::Result<u64> {
 
 /// Returns `N` different loopback addresses on which nothing listens.
 pub(crate) fn free_addresses<const N: usize>() -> [SocketAddr; N] {
-    std::array::from_fn(|_| ports::internal::free_address())
+    std::array::from_fn(|_| ports::free_address())
 }
 
 /// Polls `condition` until it holds. Returns `false` if it does not hold within `limit`.

@@ -10,8 +10,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use dial::internal::EgressProxy;
-use dial::{Alpn, Dialer, Endpoint, Origin};
+use dial::{Alpn, Dialer, EgressProxy, Endpoint, Origin};
 use futures_util::FutureExt as _;
 use model::{Reason, TargetUrl};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -257,7 +256,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn failed_check_reports_its_reason() {
-        let closed = ports::internal::free_address().to_string();
+        let closed = ports::free_address().to_string();
         let problem = check(&dialer(None), &closed)
             .await
             .0

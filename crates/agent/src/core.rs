@@ -41,7 +41,7 @@ use std::time::Instant;
 
 use dial::Dialer;
 use mcp::EraCache;
-use rpc::internal::v1;
+use rpc::v1;
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;

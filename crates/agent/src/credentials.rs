@@ -1,8 +1,8 @@
 //! Decrypts the credentials that the coordinator encrypted for this agent.
 
 use prost::Message as _;
-use rpc::internal::v1;
-use rpc::internal::v1::watch_response::Message;
+use rpc::v1;
+use rpc::v1::watch_response::Message;
 use vault::Recipient;
 
 /// Decrypts the credentials in a message in place.

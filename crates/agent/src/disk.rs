@@ -21,7 +21,7 @@ use std::time::Duration;
 use delivery::Span;
 use prost::Message as _;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, Table};
-use rpc::internal::v1;
+use rpc::v1;
 use vault::Key;
 
 use crate::frames::LoadId;

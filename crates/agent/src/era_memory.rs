@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mcp::EraRecord;
-use model::internal::Unusual;
-use model::internal::is_old_revision;
-use model::{Class, Era, EraPolicy, Reason, Report, Revision};
+use model::{Class, Era, EraPolicy, Reason, Report, Revision, Unusual, is_old_revision};
 
 /// How often a server is asked for an era that it does not have.
 pub(crate) const DETECTION_INTERVAL: Duration = Unusual::AbsentEra.period();

@@ -8,8 +8,7 @@ use std::time::Instant;
 
 use delivery::{Applied, LaneSender, Span};
 use prost::Message as _;
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 
 use crate::record;
 use crate::spool::{Lookup, Spool};

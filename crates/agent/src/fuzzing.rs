@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use delivery::{Applied, Refused, Span};
 use prost::Message as _;
-use rpc::internal::v1;
+use rpc::v1;
 use rpc::v1::record::Kind;
 use schedule::Timetable;
 
@@ -115,7 +115,7 @@ pub fn spool(bytes: &[u8], folder: &Path) {
     }
     assert_eq!(agent.waiting(), 0, "{coordinator:?}");
     // Now feed the agent arbitrary coordinator messages.
-    if let Ok(opened) = rpc::v1::ReportOpened::decode(bytes) {
+    if let Ok(opened) = v1::ReportOpened::decode(bytes) {
         agent.handle_opened(opened, now);
     }
     if let Ok(ack) = v1::ReportAck::decode(bytes) {
@@ -132,7 +132,7 @@ struct FakeCoordinator(BTreeMap<u32, Applied>);
 
 impl FakeCoordinator {
     /// Opens a stream, skipping the records that the agent no longer has.
-    fn open(&mut self, hello: v1::ReportHello) -> rpc::v1::ReportOpened {
+    fn open(&mut self, hello: v1::ReportHello) -> v1::ReportOpened {
         for start in hello.lanes {
             let below = Span {
                 first: 0,
@@ -141,17 +141,18 @@ impl FakeCoordinator {
             let lane = self.0.entry(start.lane).or_default();
             lane.apply(below).expect("a prefix opens no run");
         }
-        rpc::v1::ReportOpened {
+        v1::ReportOpened {
             session: 1,
             epoch: 7,
             token: 1,
             lanes: self.states(),
             credit_records: rpc::limits::CREDIT_RECORDS,
+            accepts_window_parts: false,
         }
     }
 
     /// Applies a frame. Each record is applied once, and a gap marks its range as lost.
-    fn apply(&mut self, frame: rpc::v1::EvidenceFrame) -> Result<v1::ReportAck, Refused> {
+    fn apply(&mut self, frame: v1::EvidenceFrame) -> Result<v1::ReportAck, Refused> {
         for slice in frame.slices {
             let lane = self.0.entry(slice.lane).or_default();
             let span = Span::of(slice.first_seq, slice.records.len()).expect("sequences exist");

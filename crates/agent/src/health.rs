@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use dial::Dialer;
-use dial::internal::{AddressLog, Fallback};
+use dial::{AddressLog, Dialer, Fallback};
 use futures_util::FutureExt as _;
-use rpc::internal::v1;
+use rpc::v1;
 use tokio::task::JoinSet;
 
 use crate::address_checks::Families;

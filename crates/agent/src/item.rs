@@ -10,14 +10,12 @@ use aws_lc_rs::digest::{SHA256, digest};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 use mcp::Plan;
-use model::internal::Usage;
 use model::monitor::LANES;
-use model::{MonitorDefinition, MonitorSpec, Profile, TargetUrl};
-use probe::internal::Template;
+use model::{MonitorDefinition, MonitorSpec, Profile, TargetUrl, Usage};
+use probe::Template;
 use prost::Message as _;
 use rpc::convert::{self, ConvertError};
-use rpc::internal::decode_probe;
-use rpc::internal::v1;
+use rpc::{decode_probe, v1};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::record::Extent;

@@ -13,26 +13,23 @@ mod renewal;
 
 use std::sync::Arc;
 
-use model::internal::agent_capabilities;
-use rpc::internal::DIALLED_METADATA;
-use rpc::internal::v1;
-use rpc::internal::v1::evidence_service_client::EvidenceServiceClient;
-use rpc::internal::v1::schedule_service_client::ScheduleServiceClient;
-use rpc::{PROTOCOL_VERSION, limits};
+use model::agent_capabilities;
+use rpc::v1::evidence_service_client::EvidenceServiceClient;
+use rpc::v1::schedule_service_client::ScheduleServiceClient;
+use rpc::{DIALLED_METADATA, PROTOCOL_VERSION, limits, v1};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
-use trace::internal::IS_SUPPORTED;
+use trace::IS_SUPPORTED;
 use vault::Recipient;
 
 use crate::builder::Settings;
-use crate::credentials;
 use crate::identity::Identity;
-use crate::resolvers;
 use crate::version::version;
+use crate::{credentials, resolvers};
 pub(crate) use backoff::reconnect_delay;
 pub(crate) use channel::{Attempt, Route, connect};
 use clock_offset::OneWayDelay;

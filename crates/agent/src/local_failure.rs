@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use dial::internal::LocalFailure;
+use dial::LocalFailure;
 use model::{Failure, Outcome, Phase, Reason, Report, Step};
-use rpc::internal::v1::{self, PreviousRoute};
+use rpc::v1::{self, PreviousRoute};
 
 use crate::monitor_memory::address_change;
 use crate::record;

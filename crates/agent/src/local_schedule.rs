@@ -5,7 +5,7 @@ mod lease;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use rpc::internal::v1;
+use rpc::v1;
 use schedule::Timetable;
 
 use crate::clock::wall_ms;

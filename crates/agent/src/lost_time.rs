@@ -6,7 +6,7 @@ use std::time::Duration;
 use mcp::Plan;
 use model::report::StepReport;
 use model::{CheckId, Outcome, Period, Phase, Reason, Report};
-use rpc::internal::v1::HostFacts;
+use rpc::v1::HostFacts;
 
 use crate::record::{micros, raw_failure};
 

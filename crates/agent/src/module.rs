@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use mcp::Plan;
-use model::internal::Usage;
-use model::{MonitorDefinition, TargetUrl};
-use probe::internal::{Template, TemplateError};
+use model::{MonitorDefinition, TargetUrl, Usage};
+use probe::{Template, TemplateError};
 
 pub use read::ModuleError;
 

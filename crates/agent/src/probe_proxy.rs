@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use dial::Dialer;
-use dial::internal::EgressProxy;
+use dial::{Dialer, EgressProxy};
 use model::Report;
-use probe::internal::ignored_proxy_variable;
+use probe::ignored_proxy_variable;
 
 /// An HTTP proxy for probes, canaries and requests to authorization servers.
 #[derive(Debug, Clone)]

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use dial::internal::{LocalFailure, lacks_route};
+use dial::{LocalFailure, lacks_route};
 use model::{Report, Step};
-use rpc::internal::v1::PreviousRoute;
+use rpc::v1::PreviousRoute;
 
 use crate::disk::{Disk, ReachedAddress};
 use crate::item::{Item, Items};

@@ -8,13 +8,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::check::CheckId;
-use model::internal::lacks_legacy_era;
 use model::report::{CheckReport, Tls};
-use model::{Outcome, Report, Step, TraceId};
-use probe::internal::{Readings, check_naming_clients};
-use rpc::internal::result_check as result_check_message;
-use rpc::internal::{attach_call_limit, attach_failing_part, attach_lifetime, convert, v1};
-use rpc::limits;
+use model::{Outcome, Report, Step, TraceId, lacks_legacy_era};
+use probe::{Readings, check_naming_clients};
+use rpc::{
+    attach_call_limit, attach_failing_part, attach_lifetime, convert, limits,
+    result_check as result_check_message, v1,
+};
 
 pub(crate) use cause::{Cause, Extent};
 pub(crate) use latency::{LatencyWindows, latencies};

@@ -5,9 +5,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rpc::internal::v1;
-use rpc::internal::v1::report_request::Message;
-use rpc::limits;
+use rpc::v1::report_request::Message;
+use rpc::{limits, v1};
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::clock::{Clock, now};

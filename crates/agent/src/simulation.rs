@@ -9,7 +9,6 @@ use std::path::Path;
 use std::time::Instant;
 
 use delivery::Span;
-use rpc::internal::recode;
 use rpc::{PROTOCOL_VERSION, v1};
 
 pub use crate::disk::Medium;
@@ -65,7 +64,7 @@ impl Reporter {
 
     /// Adds a record to the spool. Returns its sequence number in `lane`.
     pub fn push(&mut self, lane: u16, record: v1::Record, urgent: bool, now: Instant) -> u64 {
-        let seq = self.spool.push(lane, recode(&record), urgent);
+        let seq = self.spool.push(lane, record, urgent);
         self.spool.enforce_size_limit();
         if !self.spool.has_disk()
             && let Some(frames) = self.frames.as_mut()
@@ -176,12 +175,7 @@ impl Reporter {
 
     fn open(&mut self, opened: &v1::ReportOpened, now: Instant) {
         self.streams += 1;
-        self.frames = Some(Frames::open(
-            self.streams,
-            &recode(opened),
-            &self.spool,
-            now,
-        ));
+        self.frames = Some(Frames::open(self.streams, opened, &self.spool, now));
         for state in &opened.lanes {
             if let Ok(lane) = u16::try_from(state.lane) {
                 let end = state.prefix_end.min(self.spool.end(lane));
@@ -198,7 +192,7 @@ impl Reporter {
         frames.poll_timeout().filter(|due| *due <= now)?;
         let frame = frames.poll_frame(&self.spool, sent_at_us, now)?;
         self.spool.handle_sent(&frame);
-        Some(recode(&frame))
+        Some(frame)
     }
 
     /// Handles the acknowledgement of a frame.

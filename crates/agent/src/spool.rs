@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use delivery::Span;
 use prost::Message as _;
-use rpc::internal::v1;
+use rpc::v1;
 
 pub(crate) use lane::{Cut, Lane};
 use totals::Totals;

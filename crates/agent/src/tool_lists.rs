@@ -12,10 +12,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 use contract::{Surface, ToolListError};
-use mcp::Listing;
-use mcp::internal::ListWait;
-use rpc::internal::v1;
-use rpc::limits;
+use mcp::{ListWait, Listing};
+use rpc::{limits, v1};
 use tokio::sync::Semaphore;
 
 use cache::Cache;

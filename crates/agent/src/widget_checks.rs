@@ -9,12 +9,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use model::internal::{Widget, WidgetReport, WidgetState};
-use model::{Class, Report};
-use probe::internal::{WidgetCheck, WidgetUris};
+use model::{Class, Report, Widget, WidgetReport, WidgetState};
+use probe::{WidgetCheck, WidgetUris};
 use prost::Message as _;
-use rpc::internal::v1;
 use rpc::limits::MAX_RECORD_BYTES;
+use rpc::v1;
 use tokio::task::{Id, JoinSet};
 
 use crate::item::Item;

@@ -208,7 +208,7 @@ fn empty_environment_variable_counts_as_unset() {
 /// The agent logs the reason, keeps retrying and still shuts down cleanly.
 #[test]
 fn agent_waits_for_an_unreachable_coordinator() {
-    let closed = ports::internal::free_address();
+    let closed = ports::free_address();
     // Empty environment variables count as unset.
     let mut child = agent(&closed.to_string())
         .env("PARALLAX_ALLOW", "")

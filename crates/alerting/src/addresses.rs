@@ -7,12 +7,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use assessment::internal::Access;
+use assessment::Access;
 use incident::{MINUTE, Ms};
 use model::verdict::Verdict;
 use model::{Outcome, Reason};
-use verdict::Transition;
-use verdict::internal::RuleId;
+use verdict::{RuleId, Transition};
 
 /// Allows for agents that were pausing or reconnecting before the verdict changed.
 const MARGIN: Ms = 10 * MINUTE;

@@ -13,12 +13,11 @@ mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use incident::internal::Engine;
-use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
+use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
-use notify::internal::agent_warning_channels;
+use notify::agent_warning_channels;
 use resource::ResourceSet;
-use verdict::internal::Site;
+use verdict::Site;
 
 use crate::detectors::network::warned_channels;
 use crate::findings::{AgentState, Findings};

@@ -2,9 +2,8 @@
 
 use api_types::Time;
 use api_types::incidents::IncidentKind;
-use incident::internal::Engine;
-use incident::{Ms, Signal, Subject};
-use model::internal::long_duration;
+use incident::{Engine, Ms, Signal, Subject};
+use model::long_duration;
 
 use crate::findings::{Findings, warning};
 use crate::storage::end_by_hand;

@@ -1,8 +1,7 @@
 //! Collects the burn-rate alerts of SLOs.
 
 use api_types::slos::BurnAlert;
-use slo::internal::Alerts;
-use slo::{Objective, Series};
+use slo::{Alerts, Objective, Series};
 use verdict::Ms;
 
 /// A burn-rate alert of one SLO.

@@ -9,10 +9,9 @@ mod widgets;
 
 use std::collections::BTreeMap;
 
-use assessment::internal::{Closure, Concern};
-use incident::internal::{Engine, Topic, Update};
-use incident::{Ms, Observation, Signal, Subject};
-use model::internal::ERROR_RESULT;
+use assessment::{Closure, Concern};
+use incident::{Engine, Ms, Observation, Signal, Subject, Topic, Update};
+use model::ERROR_RESULT;
 use model::verdict::Verdict;
 
 use crate::facts::Facts;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
-use notify::internal::Alarm;
+use notify::Alarm;
 
 use crate::agents::PeerPath;
 use crate::burns::SloAlerts;

@@ -7,10 +7,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api_types::incidents::IncidentKind;
-use incident::internal::Engine;
-use incident::{MINUTE, Ms, Subject};
+use incident::{Engine, MINUTE, Ms, Subject};
 use serde::{Deserialize, Serialize};
-use verdict::internal::DEPARTURE_TIMEOUT;
+use verdict::DEPARTURE_TIMEOUT;
 
 use crate::findings::AgentState;
 use crate::unseen::Gap;

@@ -3,9 +3,8 @@
 
 use api_types::Time;
 use api_types::member_facts::MonitorEdit;
-use assessment::internal::{Closure, Concern, Symptom};
-use incident::internal::{Ignorable, Topic, Update, edit_window};
-use incident::{Ms, Signal, Subject};
+use assessment::{Closure, Concern, Symptom};
+use incident::{Ignorable, Ms, Signal, Subject, Topic, Update, edit_window};
 use model::monitor::WarningKind;
 
 use crate::detectors::{Detection, Inputs, ToolList};

@@ -23,27 +23,21 @@ mod tracker;
 mod transitions;
 mod unseen;
 
+pub use addresses::BlockedAddress;
+pub use agents::{Hosts, PeerPath, Trouble};
 pub use backups::accept_stopped_backups;
-
-/// Items for other Parallax crates. They are not part of the stable API.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::addresses::BlockedAddress;
-    pub use crate::agents::{Hosts, PeerPath, Trouble};
-    pub use crate::burns::SloAlerts;
-    pub use crate::detectors::*;
-    pub use crate::facts::{Diagnosis, Facts, MonitorState};
-    pub use crate::findings::{AgentState, Findings, Logins, warning};
-    pub use crate::graces::Graces;
-    pub use crate::own_expiries::DatedKey;
-    pub use crate::pager::Pager;
-    pub use crate::past::{PastFacts, PastProbe, RoutedIncident};
-    pub use crate::periods::{
-        MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, has_led_to_regional_fault, lead_in,
-        period,
-    };
-    pub use crate::storage::{DamagedLog, UnreadableRow};
-    pub use crate::store_alarm::{StoreAlarm, StoreHealth};
-    pub use crate::tracker::Tracker;
-    pub use crate::unseen::Sight;
-}
+pub use burns::SloAlerts;
+pub use detectors::*;
+pub use facts::{Diagnosis, Facts, MonitorState};
+pub use findings::{AgentState, Findings, Logins, warning};
+pub use graces::Graces;
+pub use own_expiries::DatedKey;
+pub use pager::Pager;
+pub use past::{PastFacts, PastProbe, RoutedIncident};
+pub use periods::{
+    MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, has_led_to_regional_fault, lead_in, period,
+};
+pub use storage::{DamagedLog, UnreadableRow};
+pub use store_alarm::{StoreAlarm, StoreHealth};
+pub use tracker::Tracker;
+pub use unseen::Sight;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use api_types::failures::IncidentDetail;
 use incident::Ms;
-use notify::internal::{
+use notify::outbox::Outbox;
+use notify::{
     HeartbeatGate, Unready, Watched, pause_routing, resume_routing, rewind as rewind_outbox,
     unready,
 };
-use notify::outbox::Outbox;
 use resource::ResourceSet;
 
 /// The outbox and the heartbeat's rule, on one set of channels and routes.

@@ -9,12 +9,11 @@ mod tests;
 
 use std::ops::{Range, RangeInclusive};
 
-use api_types::Time;
-use api_types::internal::{AlertReason, PastRegion, PastStatus, PastVerdict};
-use assessment::internal::{Alert, Assessment, names};
+use api_types::{AlertReason, PastRegion, PastStatus, PastVerdict, Time};
+use assessment::{Alert, Assessment, names};
 use incident::Ms;
-use model::internal::{long_duration, verdict_name};
 use model::verdict::Verdict;
+use model::{long_duration, verdict_name};
 use verdict::Transition;
 
 use episode::Episode;

@@ -1,11 +1,10 @@
 //! Decides what a monitor's verdict means for a probe in an SLO.
 
-use assessment::internal::{Assessment, Cause, Grade, Impact, first_failure};
+use assessment::{Assessment, Cause, Grade, Impact, first_failure};
 use model::verdict::Verdict;
 use model::{Failure, Outcome, Phase, Reason, Step};
 use slo::{Period, Probe, Witness};
-use verdict::internal::AccessHistory;
-use verdict::{Ms, Transition};
+use verdict::{AccessHistory, Ms, Transition};
 
 /// Failures belong to an outage for at most this long before it was declared.
 pub const MAX_LEAD_IN: Ms = 600_000;

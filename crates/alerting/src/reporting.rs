@@ -4,9 +4,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::mem::discriminant;
 
-use assessment::internal::Concern;
-use incident::internal::{Topic, Update};
-use incident::{Ms, Observation, Signal, Subject};
+use assessment::Concern;
+use incident::{Ms, Observation, Signal, Subject, Topic, Update};
 
 use crate::detectors::Detection;
 use crate::facts::{Facts, silence, suspected_edit};

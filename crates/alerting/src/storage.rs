@@ -2,8 +2,7 @@
 
 use api_types::Time;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use incident::internal::Engine;
-use incident::{Ms, Observation, Signal, Subject};
+use incident::{Engine, Ms, Observation, Signal, Subject};
 
 use crate::findings::{Findings, warning};
 

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 use incident::{Condition, MINUTE, Ms, Observation, Signal, Subject, Write};
-use notify::Attempt;
-use notify::internal::UNSTORED_INCIDENT;
 use notify::outbox::Dispatch;
+use notify::{Attempt, UNSTORED_INCIDENT};
 use resource::ResourceSet;
 
 use crate::findings::warning;
@@ -157,7 +156,7 @@ mod tests {
                         events.push(((now - START) / 1000, body.clone()));
                         Some((202, None))
                     };
-                    let attempt = notify::internal::attempt(
+                    let attempt = notify::attempt(
                         &it.channel.spec,
                         &it.notification,
                         &it.state,

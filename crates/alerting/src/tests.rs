@@ -10,17 +10,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use api_types::incidents::{IncidentDeploy, IncidentKind, TimelineEvent};
-use incident::internal::Known;
-use incident::{MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
+use incident::{Known, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
 use model::verdict::Verdict;
 use resource::{Resource, ResourceSet};
 use serde_json::{from_value, json};
 use verdict::Transition;
 
-use crate::internal::{
-    AgentState, Diagnosis, Facts, Findings, MonitorState, Pager, Sight, Tracker, warning,
-};
 use crate::reporting::{MAX_DETAILED_GAPS, MAX_NEW_GAPS};
+use crate::{AgentState, Diagnosis, Facts, Findings, MonitorState, Pager, Sight, Tracker, warning};
 
 pub(crate) const START: Ms = 1_800_000_000_000;
 
@@ -46,8 +43,8 @@ impl Facts<()> for Monitors<'_> {
     fn location(&self, _: &str) -> Option<(String, String)> {
         None
     }
-    fn upgrade_advice(&self, name: &str) -> Option<assessment::internal::Upgrade> {
-        (name == "outdated").then(|| assessment::internal::Upgrade {
+    fn upgrade_advice(&self, name: &str) -> Option<assessment::Upgrade> {
+        (name == "outdated").then(|| assessment::Upgrade {
             agents: vec!["us".to_owned()],
             fields: vec!["widgets"],
         })

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::IncidentSeverity;
-use assessment::internal::Concern;
-use incident::internal::{Engine, Ignorable, TeamRule, Topic, member_name};
-use incident::{MINUTE, Ms, Subject};
-use notify::internal::{recipients, team as team_of};
+use assessment::Concern;
+use incident::{Engine, Ignorable, MINUTE, Ms, Subject, TeamRule, Topic, member_name};
+use notify::{recipients, team as team_of};
 use resource::{ChannelType, ResourceSet};
-use verdict::internal::AccessHistory;
+use verdict::AccessHistory;
 
 use crate::agents::AgentFaults;
 use crate::detectors::Detectors;

@@ -5,14 +5,12 @@ mod login;
 mod reading;
 
 use api_types::incidents::{IncidentKind, WitnessState};
-use assessment::internal::{
+use assessment::{
     Access, Answer, Assessment, Cause, Closure, Concern, Impact, first_failure, is_refusal,
     limits_only_calls, needs_history, shows_success,
 };
-use incident::Ms;
-use incident::internal::Topic;
-use verdict::Transition;
-use verdict::internal::{Explanations, is_past_outage};
+use incident::{Ms, Topic};
+use verdict::{Explanations, Transition, is_past_outage};
 
 use crate::detectors::network::path_warning;
 use crate::facts::{Facts, witness};

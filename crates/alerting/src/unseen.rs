@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use assessment::internal::{Concern, Upgrade, WHOLE_MESH};
-use incident::internal::Topic;
-use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
+use assessment::{Concern, Upgrade, WHOLE_MESH};
+use incident::{Condition, Group, MINUTE, Ms, Signal, Subject, Topic};
 use model::verdict::Verdict;
-use notify::internal::mesh_owners;
+use notify::mesh_owners;
 use serde::{Deserialize, Serialize};
 
 use crate::agents::{COORDINATOR_CUT, COORDINATOR_CUT_TITLE};
@@ -40,17 +39,17 @@ pub struct Sight {
     pub has_live_agent: bool,
     /// Whether one of its agents is reporting, with or without a vote.
     pub has_reporting_agent: bool,
-    /// The result of [`overdue_evidence`](verdict::internal::overdue_evidence).
+    /// The result of [`overdue_evidence`](verdict::overdue_evidence).
     pub overdue: Option<Ms>,
-    /// The result of [`unserved_since`](verdict::internal::unserved_since).
+    /// The result of [`unserved_since`](verdict::unserved_since).
     pub unserved_since: Option<Ms>,
-    /// The result of [`has_lost_route`](verdict::internal::has_lost_route).
+    /// The result of [`has_lost_route`](verdict::has_lost_route).
     pub has_lost_route: bool,
     /// Whether its URL names each agent's own host.
     pub is_loopback: bool,
-    /// The result of [`was_never_allowed`](verdict::internal::was_never_allowed).
+    /// The result of [`was_never_allowed`](verdict::was_never_allowed).
     pub was_never_allowed: bool,
-    /// The result of [`was_never_supported`](verdict::internal::was_never_supported).
+    /// The result of [`was_never_supported`](verdict::was_never_supported).
     pub was_never_supported: bool,
 }
 

@@ -62,7 +62,7 @@ impl AddedField {
         is_required: true,
         description: "Where the probes of `latency` spent their time.",
     };
-    /// What a gate saw. [`GateDetail`](crate::internal::GateDetail) writes it.
+    /// What a gate saw. [`GateDetail`](crate::GateDetail) writes it.
     pub const FINDINGS: Self = Self {
         schemas: &["Gate"],
         name: "findings",

@@ -7,8 +7,7 @@ use model::verdict::Fault;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::internal::HostFault;
-use crate::{Lenient, Time};
+use crate::{HostFault, Lenient, Time};
 
 /// All enrolled agents, including revoked ones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

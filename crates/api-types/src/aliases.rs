@@ -3,8 +3,7 @@
 //! A label records the name that the monitor would have had otherwise. Users can write labels, so
 //! the label counts only if the monitor's own URL gives that name.
 
-use model::internal::hidden_url_fields;
-use model::{MonitorId, MonitorSpec, TargetUrl};
+use model::{MonitorId, MonitorSpec, TargetUrl, hidden_url_fields};
 
 use crate::names::short_name;
 

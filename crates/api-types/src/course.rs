@@ -1,6 +1,6 @@
 //! Describes what an incident's start and end leave out.
 
-use model::internal::long_duration;
+use model::long_duration;
 use model::verdict::Verdict;
 
 use crate::Time;

@@ -16,7 +16,7 @@ pub struct Delay {
     pub us: u64,
 }
 
-/// Returns the [`main_delay`] that remains after subtracting each hop's usual round trip, so that a
+/// Returns the main delay that remains after subtracting each hop's usual round trip, so that a
 /// link that is always long is not blamed.
 #[must_use]
 pub fn added_delay(trace: &Trace, usual: Option<&Trace>) -> Option<Delay> {
@@ -45,8 +45,7 @@ pub fn added_delay(trace: &Trace, usual: Option<&Trace>) -> Option<Delay> {
 
 /// Returns the part that adds at least half of the round trip to the target. Routers answer traces
 /// slowly, so a hop's delay counts only as far as every later hop has it too.
-#[must_use]
-pub fn main_delay(trace: &Trace) -> Option<Delay> {
+fn main_delay(trace: &Trace) -> Option<Delay> {
     let hops = trace.hops.iter().filter(|_| trace.end.is_there());
     let fastest =
         hops.filter_map(|it| Some((it.hop, it.answers.iter().map(|it| it.rtt_us).min()?)));

@@ -1,8 +1,7 @@
 //! Deploy gates, which decide from probes whether a version is promoted or rolled back.
 
-use model::internal::deserialize_warmup;
 use model::monitor::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
-use model::{MonitorId, Period};
+use model::{MonitorId, Period, deserialize_warmup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,7 @@
 //! The requests that Flagger, Argo CD and Flux send. Unknown fields are ignored, because the
 //! controllers add fields in new releases.
 
-use model::internal::deserialize_warmup;
-use model::{MonitorId, Period};
+use model::{MonitorId, Period, deserialize_warmup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -91,69 +91,58 @@ mod trial;
 mod uptime_report;
 mod witness_errors;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::added_fields::{AddedField, set_incident_place};
-    pub use crate::address::is_private;
-    pub use crate::aliases::AliasKind;
-    pub use crate::changes::{Change, ChangeList};
-    pub use crate::check_ids::without_check_ids;
-    pub use crate::closure::{
-        ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
-        is_ended_by_edit, recovered_at,
-    };
-    pub use crate::corrections::{
-        DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection,
-    };
-    pub use crate::course::course;
-    pub use crate::csv::csv_text;
-    pub use crate::date_or_time::DateOrTime;
-    pub use crate::delay::{Delay, added_delay, main_delay};
-    pub use crate::dependents::Dependents;
-    pub use crate::gate_detail::{
-        GateBaseline, GateDetail, GateDetailList, GateFindings, GateLatency, GateVersion,
-    };
-    pub use crate::host_fault::HostFault;
-    pub use crate::installer::{AgentNetwork, Installer, PEER_HINT};
-    pub use crate::legacy::{
-        EDIT_NOTE, UNWATCHED, facts_in, has_edit_note, unwatched_in, weakness_cause_in,
-    };
-    pub use crate::local_time::{local_end, local_time, time_zone};
-    pub use crate::names::{numbered, short_name};
-    pub use crate::notes::{NOTE_REVISION, with_note_numbers};
-    pub use crate::observed::{
-        ObservedHistory, ObservedPage, RetainedEvidence, is_partly_observed, observed_percent,
-        observed_words,
-    };
-    pub use crate::past_status::{
-        AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
-    };
-    pub use crate::phases::{ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases};
-    pub use crate::probe_depth::{makes_calls, only_checks};
-    pub use crate::reviews::ReviewedContract;
-    pub use crate::server_login::{
-        CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK, SavedServerLogin, ServerLogin,
-        ServerLoginCallback, ServerLoginRequest,
-    };
-    pub use crate::server_version::version_change;
-    pub use crate::silent_agents::SilentAgents;
-    pub use crate::status_detail::{
-        FailedProbe, FailingShare, SlowRegion, StatusDetail, Unwatched,
-    };
-    pub use crate::step_time::StepTime;
-    pub use crate::tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
-    pub use crate::trial::MonitorTrial;
-    pub use crate::uptime_report::{
-        Availability, MonitorReport, Outage, RegionLatency, ReportCorrection, ReportCorrectionKind,
-        ReportLatency, UptimeReport,
-    };
-    pub use crate::witness_errors::differing_errors;
-}
-
+pub use added_fields::{AddedField, set_incident_place};
+pub use address::is_private;
+pub use aliases::AliasKind;
+pub use changes::{Change, ChangeList};
+pub use check_ids::without_check_ids;
+pub use closure::{
+    ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
+    is_ended_by_edit, recovered_at,
+};
+pub use corrections::{DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection};
+pub use course::course;
+pub use csv::csv_text;
+pub use date_or_time::DateOrTime;
+pub use delay::{Delay, added_delay};
+pub use dependents::Dependents;
+pub use gate_detail::{
+    GateBaseline, GateDetail, GateDetailList, GateFindings, GateLatency, GateVersion,
+};
+pub use host_fault::HostFault;
+pub use installer::{AgentNetwork, Installer, PEER_HINT};
+pub use legacy::{EDIT_NOTE, UNWATCHED, facts_in, has_edit_note, unwatched_in, weakness_cause_in};
 pub use lenient::Lenient;
+pub use local_time::{local_end, local_time, time_zone};
+pub use names::{numbered, short_name};
+pub use notes::{NOTE_REVISION, with_note_numbers};
+pub use observed::{
+    ObservedHistory, ObservedPage, RetainedEvidence, is_partly_observed, observed_percent,
+    observed_words,
+};
+pub use past_status::{
+    AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
+};
+pub use phases::{ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases};
+pub use probe_depth::{makes_calls, only_checks};
 pub use problem::{FieldError, Problem};
+pub use reviews::ReviewedContract;
+pub use server_login::{
+    CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK, SavedServerLogin, ServerLogin, ServerLoginCallback,
+    ServerLoginRequest,
+};
+pub use server_version::version_change;
+pub use silent_agents::SilentAgents;
+pub use status_detail::{FailedProbe, FailingShare, SlowRegion, StatusDetail, Unwatched};
+pub use step_time::StepTime;
 pub use time::Time;
+pub use tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
+pub use trial::MonitorTrial;
+pub use uptime_report::{
+    Availability, MonitorReport, Outage, RegionLatency, ReportCorrection, ReportCorrectionKind,
+    ReportLatency, UptimeReport,
+};
+pub use witness_errors::differing_errors;
 
 /// The names that `model::monitor::is_id` accepts.
 const ID_PATTERN: &str = "^[A-Za-z0-9._-]{1,64}$";

@@ -3,7 +3,7 @@
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{Timestamp, civil};
-pub use resource::internal::time_zone;
+pub use resource::time_zone;
 
 use crate::date_or_time::DateOrTime;
 

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::internal::WidgetReport;
+use model::WidgetReport;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 use model::MonitorId;
 use model::monitor::FieldChange;
-use resource::internal::take_options;
-use resource::{ChannelSpec, Kind, RouteSpec, SloSpec, StatusPageSpec};
+use resource::{ChannelSpec, Kind, RouteSpec, SloSpec, StatusPageSpec, take_options};
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::internal::ToolReview;
+use model::ToolReview;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::internal::{ErrorResult, WidgetReport};
 use model::monitor::WarningKind;
-use model::{Reason, Step};
+use model::{ErrorResult, Reason, Step, WidgetReport};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};

@@ -1,8 +1,7 @@
 //! Divides a step's requests between the network and the server, as agents do for a whole probe.
 
-use model::internal::round_trip_us;
 use model::report::StepReport;
-use model::{Phase, Report, Step, Transport};
+use model::{Phase, Report, Step, Transport, round_trip_us};
 
 /// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
 const INITIAL_WINDOW_BYTES: u64 = 14_600;

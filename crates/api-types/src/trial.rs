@@ -1,6 +1,6 @@
 //! The trial of an edit that has not been saved.
 
-use model::internal::ResultPreview;
+use model::ResultPreview;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

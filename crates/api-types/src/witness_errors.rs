@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::internal::phrase;
+use model::phrase;
 
 use crate::failures::IncidentFailure;
 use crate::incidents::IncidentEvidence;

@@ -1,9 +1,9 @@
 //! The kinds of problem that a monitor can have at the same time, each with its own incident.
 
 use api_types::incidents::IncidentKind;
-use model::internal::{ERROR_RESULT, WIDGET_BROKEN};
 use model::monitor::WarningKind;
-use verdict::internal::Symptom;
+use model::{ERROR_RESULT, WIDGET_BROKEN};
+use verdict::Symptom;
 
 use crate::place::uplink_agent;
 use crate::state::{address_symptom, is_path};

@@ -1,9 +1,8 @@
 //! When an episode starts, and whether its end is a recovery.
 
-use model::internal::ERROR_RESULT;
+use model::ERROR_RESULT;
 use model::verdict::Verdict;
-use verdict::internal::{Explanations, RuleId, VerdictCause, recorded_first_failure};
-use verdict::{Ms, Transition};
+use verdict::{Explanations, Ms, RuleId, Transition, VerdictCause, recorded_first_failure};
 
 use crate::access::{Access, Answer};
 use crate::state::Assessment;

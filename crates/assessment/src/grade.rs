@@ -1,8 +1,7 @@
 //! What one result counts as in uptime and SLOs.
 
 use model::{Class, Outcome, Reason};
-use verdict::Ms;
-use verdict::internal::AccessHistory;
+use verdict::{AccessHistory, Ms};
 
 /// What a result shows about its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

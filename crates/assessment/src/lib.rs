@@ -24,35 +24,31 @@ mod title;
 mod upgrade;
 mod usual;
 
-/// Items for other Parallax crates. They are not part of the stable API.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::access::{
-        AFTER_DEPLOY, Access, Answer, Credential, IssuerChange, LATE_DEPLOY, Lockout,
-        RENEWAL_GRACE, is_counted, is_refusal, is_serving,
-    };
-    pub use crate::concern::Concern;
-    pub use crate::episode::{Closure, first_failure};
-    pub use crate::grade::Grade;
-    pub use crate::impact::{Alert, Impact, Response, Service};
-    pub use crate::own_error::is_own_error;
-    pub use crate::place::{
-        affected_places, edges, incident_place, place_name, regional_sides, sides,
-        unaffected_places, uplink_agent, uplink_scope,
-    };
-    pub use crate::release::{Downtime, excluded_agents};
-    pub use crate::rollout::{ahead_sentence, behind_headline, rollout_of};
-    pub use crate::selection::{Selection, rank};
-    pub use crate::state::{
-        Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom, is_path,
-    };
-    pub use crate::title::{Headline, Number, finding_headline, names};
-    pub use crate::upgrade::Upgrade;
-    pub use crate::usual::{access, first_denial, limits_only_calls, needs_history, shows_success};
-    pub use verdict::internal::{
-        Area, CERTIFICATE_SCOPE, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, EVERYWHERE, Harm,
-        MAX_DEPLOY_DURATION, Symptom,
-    };
-}
+pub use access::{
+    AFTER_DEPLOY, Access, Answer, Credential, IssuerChange, LATE_DEPLOY, Lockout, RENEWAL_GRACE,
+    is_counted, is_refusal, is_serving,
+};
+pub use concern::Concern;
+pub use episode::{Closure, first_failure};
+pub use grade::Grade;
+pub use impact::{Alert, Impact, Response, Service};
+pub use own_error::is_own_error;
+pub use place::{
+    affected_places, edges, incident_place, place_name, regional_sides, sides, unaffected_places,
+    uplink_agent, uplink_scope,
+};
+pub use release::{Downtime, excluded_agents};
+pub use rollout::{ahead_sentence, behind_headline, rollout_of};
+pub use selection::{Selection, rank};
+pub use state::{
+    Assessment, Cause, Part, Place, RENEWAL_LIMITED, WHOLE_MESH, address_symptom, is_path,
+};
+pub use title::{Headline, Number, finding_headline, names};
+pub use upgrade::Upgrade;
+pub use usual::{access, first_denial, limits_only_calls, needs_history, shows_success};
+pub use verdict::{
+    Area, CERTIFICATE_SCOPE, CONTRACT_SCOPE, DEPARTURE_TIMEOUT, EVERYWHERE, Harm,
+    MAX_DEPLOY_DURATION, Symptom,
+};
 
 const MINUTE: verdict::Ms = 60_000;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::incidents::{Incident, IncidentEvidence, WitnessState};
 use model::verdict::Verdict;
-use verdict::internal::{Area, EVERYWHERE, Sides, Site};
+use verdict::{Area, EVERYWHERE, Sides, Site};
 
 use crate::state::is_path;
 use crate::title::names;

@@ -1,8 +1,7 @@
 //! What a monitor's transitions mean for the gate of a release. They are passed newest first.
 
 use model::verdict::Verdict;
-use verdict::internal::singled_out_after;
-use verdict::{Ms, Transition};
+use verdict::{Ms, Transition, singled_out_after};
 
 use crate::access::{Access, LATE_DEPLOY};
 use crate::impact::Impact;

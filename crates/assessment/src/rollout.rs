@@ -2,8 +2,7 @@
 
 use api_types::Time;
 use api_types::rollout::Rollout;
-use verdict::Ms;
-use verdict::internal::Rollout as VersionRollout;
+use verdict::{Ms, Rollout as VersionRollout};
 
 use crate::title::{Number, names};
 

@@ -7,7 +7,7 @@ use api_types::incidents::{
     Incident, IncidentDeploy, IncidentKind, IncidentMember, IncidentSeverity, MemberState,
 };
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
-use model::internal::hosted;
+use model::hosted;
 use model::verdict::Verdict;
 
 use crate::state::{Assessment, is_path};

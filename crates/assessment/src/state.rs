@@ -6,12 +6,10 @@ use std::collections::BTreeSet;
 
 use api_types::member_facts::AddressChange;
 use api_types::rollout::Rollout;
-use model::internal::CallLimit;
 use model::verdict::Verdict;
-use model::{Era, Reason};
-use verdict::Ms;
-use verdict::internal::{AddressSplit, Harm, Recovery, Symptom, VerdictCause, Weakness};
+use model::{CallLimit, Era, Reason};
 use verdict::transition::Share;
+use verdict::{AddressSplit, Harm, Ms, Recovery, Symptom, VerdictCause, Weakness};
 
 use crate::MINUTE;
 use crate::access::Lockout;

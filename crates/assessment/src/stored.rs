@@ -1,9 +1,9 @@
 //! The form in which an incident's member stores its assessment. The codes are part of the API.
 
 use api_types::member_facts::{FailingCount, MemberFacts};
-use model::internal::CallLimit;
+use model::CallLimit;
 use model::verdict::Verdict;
-use verdict::internal::{Harm, Weakness};
+use verdict::{Harm, Weakness};
 
 use crate::access::Lockout;
 use crate::impact::Impact;

@@ -2,9 +2,9 @@
 
 use model::verdict::Verdict;
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::AccessHistory;
+use verdict::AccessHistory;
 
-use crate::internal::*;
+use crate::*;
 
 fn refused(reason: &str, credential: Credential, is_near_rotation: bool) -> Assessment {
     let access = Access {

@@ -1,10 +1,9 @@
 //! Puts an assessment into words.
 
 use api_types::member_facts::AddressChange;
-use model::Era;
-use model::internal::CallLimit;
 use model::verdict::Verdict;
-use verdict::internal::{Finding, Harm, Symptom};
+use model::{CallLimit, Era};
+use verdict::{Finding, Harm, Symptom};
 
 use crate::access::Lockout;
 use crate::impact::Impact;

@@ -2,8 +2,7 @@
 
 use model::Reason;
 use model::verdict::Verdict;
-use verdict::Transition;
-use verdict::internal::{Explanations, RuleId, is_refusal as is_refusal_reason};
+use verdict::{Explanations, RuleId, Transition, is_refusal as is_refusal_reason};
 
 use crate::access::{Access, Answer, Credential, is_refusal, is_serving};
 use crate::grade::is_challenge;

@@ -6,9 +6,8 @@ use model::report::AuthStep;
 use url::Url;
 
 use crate::id_token::KeySet;
-use crate::metadata;
 use crate::net::{Net, Outgoing};
-use crate::place;
+use crate::{metadata, place};
 
 /// Why an issuer's keys could not be fetched. Text from the issuer is escaped and truncated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -49,35 +49,28 @@ mod secret;
 pub mod token;
 mod token_set;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::authorizer::TokenEndpoint;
-    pub use crate::cause::{failure_cause, is_upstream_failure, may_error_pass};
-    pub use crate::login::begin_login;
-    pub use crate::login::end::LoginEnd;
-    pub use crate::login::error::{LoginError, Remedy};
-    pub use crate::login::openid::{LoginSecret, OpenIdError, RelyingParty};
-    pub use crate::login::scope::{login_scopes, narrow_scopes, removable_scopes};
-    pub use crate::login::user_tokens::{LoginSettings, UserTokens};
-    pub use crate::login_check::{CheckedLogin, LoginCheck, LoginFailure, LoginMemory};
-    pub use crate::sdk::{
-        Prediction, SignInFailure, latest_prediction, predict_for_user, update_prediction,
-    };
-}
-
 pub use assertion::{AssertionOptions, BadKeyCertificate, KeyCertificate};
 pub use authorizer::{
-    Authorizer, Credential, Examined, IssuerPin, Obtained, examine, is_same_issuer, shown_issuer,
+    Authorizer, Credential, Examined, IssuerPin, Obtained, TokenEndpoint, examine, is_same_issuer,
+    shown_issuer,
 };
 pub use cache::Cache;
+pub use cause::{failure_cause, is_upstream_failure, may_error_pass};
 pub use client::{Client, NoMethod, Proof, choose};
 pub use discovery::{Ask, Challenge, Discovered, Discovery};
 pub use id_token::{BadIdToken, IdToken, KeySet};
 pub use issuer::{NoKeys, key_set};
 pub use jwt::{Expiry, expiry};
 pub use key::{BadKey, SigningKey};
+pub use login::begin_login;
+pub use login::end::LoginEnd;
+pub use login::error::{LoginError, Remedy};
+pub use login::openid::{LoginSecret, OpenIdError, RelyingParty};
+pub use login::scope::{login_scopes, narrow_scopes, removable_scopes};
+pub use login::user_tokens::{LoginSettings, UserTokens};
+pub use login_check::{CheckedLogin, LoginCheck, LoginFailure, LoginMemory};
 pub use net::{Answer, Fault, Home, Net, Way};
+pub use sdk::{Prediction, SignInFailure, latest_prediction, predict_for_user, update_prediction};
 pub use secret::Secret;
 pub use token::{Refusal, Token};
 pub use token_set::{BadTokenSet, TokenSet};

@@ -13,8 +13,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dial::internal::EgressProxy;
-use dial::{Alpn, Connection, Dialer, Origin, Progress, Proxy, Sni};
+use dial::{Alpn, Connection, Dialer, EgressProxy, Origin, Progress, Proxy, Sni};
 use http::Method;
 use http::header::{self, HeaderMap, HeaderValue};
 use model::report::{AuthExchange, AuthStep};

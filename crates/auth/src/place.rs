@@ -84,13 +84,6 @@ pub fn is_secure_transport(url: &Url) -> bool {
     }
 }
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `is_secure_transport`")]
-#[must_use]
-pub fn is_private(url: &Url) -> bool {
-    is_secure_transport(url)
-}
-
 /// Formats a URL for display: without user info, query and fragment, and escaped and truncated.
 #[must_use]
 pub fn shown(url: &Url) -> String {

@@ -8,12 +8,11 @@ use serde_json::{Value, json};
 use url::Url;
 
 use crate::assertion::Header;
-use crate::authorizer;
 use crate::client::{Client, Proof};
 use crate::net::Net;
-use crate::place;
 use crate::secret::Secret;
 use crate::token::{Grant, Refusal, Terms, Token};
+use crate::{authorizer, place};
 
 /// An access token is renewed this long before it expires.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);

@@ -10,9 +10,8 @@ pub(crate) mod tools;
 mod waterfall;
 
 pub(crate) use drift::changes;
-use model::internal::{ToolReview, login};
 use model::report::CheckReport;
-use model::{Outcome, Report, Severity, Step, Transport};
+use model::{Outcome, Report, Severity, Step, ToolReview, Transport, login};
 
 use unicode_width::UnicodeWidthStr as _;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use api_types::internal::{local_time, time_zone};
 use api_types::maintenance::{MaintenanceList, MaintenancePeriod, MaintenancePlan, Recurrence};
+use api_types::{local_time, time_zone};
 use jiff::{SignedDuration, Span, Timestamp, Zoned};
 use model::MonitorId;
 use model::monitor::FieldError;

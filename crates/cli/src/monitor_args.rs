@@ -3,7 +3,7 @@
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::AliasKind;
+use api_types::AliasKind;
 use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
 use model::MonitorId;
 

@@ -7,10 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::monitors::Monitor;
 use api_types::resources::Resource;
 use model::file::Format;
-use model::internal::{HIDDEN, UrlSecrets, hidden_url_fields, without_defaults};
-use model::{MonitorId, MonitorSpec};
-use resource::internal::{KEEP_MONITORS, take_options};
-use resource::{Kind, Spec};
+use model::{HIDDEN, MonitorId, MonitorSpec, UrlSecrets, hidden_url_fields, without_defaults};
+use resource::{KEEP_MONITORS, Kind, Spec, take_options};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -295,7 +293,7 @@ mod tests {
             let unset = Variables::mark_kept_secrets(&id, &mut read).unwrap();
             assert_eq!(unset.len(), 3);
 
-            model::internal::keep_url_secrets(&id, &mut read, monitor.spec.known()).unwrap();
+            model::keep_url_secrets(&id, &mut read, monitor.spec.known()).unwrap();
             assert_eq!(Some(&read), monitor.spec.known());
         }
     }

@@ -1,7 +1,6 @@
 //! Selects the HTTP proxy for a request. No proxy is used unless the user asks for one.
 
-use dial::internal::proxy_variable;
-use dial::{Proxy, ProxyError};
+use dial::{Proxy, ProxyError, proxy_variable};
 use model::TargetUrl;
 
 use crate::exit;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::StatusDetail;
+use api_types::StatusDetail;
 use model::report::{CheckReport, Connection, SCHEMA_VERSION, ServerInfo, StepReport};
 use model::{CheckId, Era, Outcome, Phase, Report, Revision, Severity, Step, Transport};
 

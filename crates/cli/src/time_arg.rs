@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use api_types::internal::DateOrTime;
+use api_types::DateOrTime;
 use input::duration::DurationError;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, civil};

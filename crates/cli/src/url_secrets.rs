@@ -1,7 +1,6 @@
 //! Warns about the monitors whose URLs hold a credential.
 
-use model::internal::secret_url_fields;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorId, MonitorSpec, secret_url_fields};
 
 use crate::style;
 use crate::table::join;

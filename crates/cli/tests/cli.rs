@@ -55,7 +55,7 @@ fn serve_raw(response: String) -> String {
 }
 
 fn closed_port() -> String {
-    format!("http://{}/mcp", ports::internal::free_address())
+    format!("http://{}/mcp", ports::free_address())
 }
 
 /// Invalid input gives the documented exit status and a helpful message on stderr.
@@ -171,7 +171,7 @@ fn invalid_input_gives_an_exit_status_and_a_hint() {
 fn failed_probes_give_an_exit_status_and_a_reason() {
     let not_found = serve("404 Not Found", "");
     // The probe follows the metadata URL and queries the resolver, so both are closed local ports.
-    let closed = ports::internal::free_address().to_string();
+    let closed = ports::free_address().to_string();
     let challenge = format!("www-authenticate: Bearer resource_metadata=\"https://{closed}/x\"");
     let needs_auth = serve(&format!("401 Unauthorized\r\n{challenge}"), "");
     let silent = serve_raw(String::new());

@@ -31,30 +31,18 @@ mod schema;
 mod surface;
 mod tracker;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::review::identity::{change_id, change_id_without};
-    pub use crate::review::{
-        add_growth, diff_with_findings, diff_with_findings_without, review, rule_id,
-        with_requirements,
-    };
-    pub use crate::tracker::{
-        SAMPLE_INTERVAL_MS, behind_since, breaking_since, earlier_breaking_list, is_behind,
-        is_sampled, replaced_since, restart_breaking, sample_of, set_sampled,
-    };
-}
-
 pub use compression::{Unpackable, digest_of, fingerprint_of};
 pub use diff::diff;
 pub use lock::{Lock, LockError, SCHEMA_VERSION, Seen};
+pub use review::identity::{change_id, change_id_without};
+pub use review::{
+    add_growth, diff_with_findings, diff_with_findings_without, review, rule_id, with_requirements,
+};
 pub use surface::{Surface, ToolListError};
-pub use tracker::{Group, Known, NotPinned, Pinned, Sighting, Standing};
+pub use tracker::{
+    Group, Known, NotPinned, Pinned, SAMPLE_INTERVAL_MS, Sighting, Standing, behind_since,
+    breaking_since, earlier_breaking_list, is_behind, is_sampled, replaced_since, restart_breaking,
+    sample_of, set_sampled,
+};
 
 // The old names are re-exports, because variants cannot be imported through a type alias.
-#[doc(hidden)]
-#[deprecated(note = "renamed to `LockError`")]
-pub use lock::LockError as Damaged;
-#[doc(hidden)]
-#[deprecated(note = "renamed to `ToolListError`")]
-pub use surface::ToolListError as Unfit;

@@ -11,9 +11,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use model::contract::{Change, ChangeClass, Drift};
-use model::internal::{ToolFinding, ToolReview, ToolSize};
 use model::text::line;
-use model::{MonitorOptions, Severity};
+use model::{MonitorOptions, Severity, ToolFinding, ToolReview, ToolSize};
 use serde_json::Value;
 
 use crate::limits::{MAX_CHANGES, MAX_POINTER_CHARS, MAX_WHAT_CHARS};

@@ -2,9 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::canonical;
-use crate::compression;
 use crate::limits::{MAX_DEPTH, MAX_SURFACE_BYTES, MAX_TOOLS};
+use crate::{canonical, compression};
 
 /// The reason why a tool list cannot be fingerprinted. The whole list is rejected, because a
 /// fingerprint of only part of it would be misleading.

@@ -333,7 +333,7 @@ mod tests {
     use super::*;
 
     fn config() -> Config {
-        let free = ports::internal::free_address;
+        let free = ports::free_address;
         Config::new(free(), free(), Storage::Memory(MemoryStore::new(0)))
     }
 

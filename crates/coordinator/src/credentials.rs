@@ -39,7 +39,7 @@ use model::credential::{CredentialState, WallState};
 use model::monitor::{FieldError, Grant};
 use model::{Monitor, MonitorId, MonitorSpec};
 use parking_lot::{Mutex, MutexGuard};
-use rpc::internal::v1::ScheduleItem;
+use rpc::v1::ScheduleItem;
 use store::{DynStore, Kind, Store as _, StoreError};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 

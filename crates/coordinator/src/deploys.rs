@@ -27,8 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_types::GateDetail;
 use api_types::deploys::Deploy;
-use api_types::internal::GateDetail;
 use parking_lot::Mutex;
 use store::{DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::Notify;

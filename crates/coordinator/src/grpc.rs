@@ -12,9 +12,9 @@ mod session;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rpc::internal::v1::enrolment_service_server::EnrolmentServiceServer;
-use rpc::internal::v1::evidence_service_server::EvidenceServiceServer;
-use rpc::internal::v1::schedule_service_server::ScheduleServiceServer;
+use rpc::v1::enrolment_service_server::EnrolmentServiceServer;
+use rpc::v1::evidence_service_server::EvidenceServiceServer;
+use rpc::v1::schedule_service_server::ScheduleServiceServer;
 use rpc::{PROTOCOL_VERSION, limits};
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;

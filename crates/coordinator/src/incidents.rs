@@ -33,15 +33,14 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use alerting::internal::{Tracker, UnreadableRow};
+use alerting::{Tracker, UnreadableRow};
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
-use incident::Write;
-use incident::internal::Engine;
+use incident::{Engine, Write};
 use model::{Monitor, MonitorId};
 use store::{CommitOutcome, DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::{Mutex, MutexGuard};
-use verdict::internal::AccessHistory;
+use verdict::AccessHistory;
 
 pub(crate) use actions::ActionError;
 pub(crate) use counts::Counts;

@@ -12,18 +12,17 @@ mod storage;
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 
-use alerting::internal::Pager;
+use alerting::Pager;
 use api_types::deliveries::{ChannelHealth, ChannelState, ChannelTest, Delivery, DeliveryList};
 use api_types::failures::IncidentDetail;
 use futures_util::future::BoxFuture;
-use notify::internal::{
-    Alarm, Timing, announced_revision as revision_announced_by, channel_alarms, set_time_zone,
-    set_unreadable_channels,
-};
-use notify::internal::{Unready, Watched};
 pub(crate) use notify::outbox::DeliveryFilter;
 use notify::outbox::{ChannelStats, Dispatch};
-use notify::{Attempt, Event, Sender};
+use notify::{
+    Alarm, Attempt, Event, Sender, Timing, Unready, Watched,
+    announced_revision as revision_announced_by, channel_alarms, set_time_zone,
+    set_unreadable_channels,
+};
 use parking_lot::Mutex;
 use resource::ResourceSet;
 use store::{DynStore, StoreError, Transaction};

@@ -19,7 +19,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use api_types::internal::Availability;
+use api_types::Availability;
 use model::MonitorId;
 use parking_lot::{Mutex, RwLock};
 use record::{Context, Gaps, Log, Timeline};

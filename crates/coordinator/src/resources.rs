@@ -13,8 +13,9 @@ use std::sync::Arc;
 
 use model::MonitorId;
 use parking_lot::RwLock;
-use resource::internal::{OptionSet, Options};
-use resource::{Action, Batch, Context, Effect, Kind, Rejection, ResourceSet, Spec};
+use resource::{
+    Action, Batch, Context, Effect, Kind, OptionSet, Options, Rejection, ResourceSet, Spec,
+};
 use store::{DynStore, Store as _, StoreError};
 use tokio::sync::watch;
 

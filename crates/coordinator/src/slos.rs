@@ -18,12 +18,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use alerting::internal::SloAlerts;
+use alerting::SloAlerts;
 use api_types::Time;
 use api_types::slos::{BurnAlert, CheckedSlo, SloResult, SloStatus};
 use parking_lot::Mutex;
-use slo::internal::{Alerts, Past, Staleness, is_countable, staleness};
-use slo::{Criteria, Month, Series};
+use slo::{Alerts, Criteria, Month, Past, Series, Staleness, is_countable, staleness};
 use store::{DynStore, EntryValue, Store as _, StoreError};
 use verdict::Ms;
 

@@ -1,6 +1,6 @@
 //! Builds and caches the public status pages.
 //!
-//! `status_page::internal` decides what is public. This layer stores its state and supplies its
+//! The crate `status_page` decides what is public. This layer stores its state and supplies its
 //! input. All public responses are rendered from the resulting [`status_page::Page`].
 
 mod current;
@@ -14,10 +14,8 @@ use std::time::Duration;
 
 use api_types::incidents::Incident;
 use parking_lot::Mutex;
-use resource::internal::Logo;
-use resource::{Kind, Resource, StatusPageSpec};
-use status_page::Page;
-use status_page::internal::{ACKNOWLEDGED, Extras, Timelines, View, may_show, revised};
+use resource::{Kind, Logo, Resource, StatusPageSpec};
+use status_page::{ACKNOWLEDGED, Extras, Page, Timelines, View, may_show, revised};
 use store::{DynStore, StoreError};
 use tokio::time::Instant;
 use url::Url;

@@ -37,13 +37,13 @@ mod visit;
 
 use std::sync::Arc;
 
-use api_types::internal::CLIENT_DOCUMENT_PATH;
+use api_types::CLIENT_DOCUMENT_PATH;
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Redirect;
 use axum::routing::{any, get, post};
 use http::StatusCode;
-use pages::internal::ManualIndex;
+use pages::ManualIndex;
 use tokio::sync::OnceCell;
 
 use crate::access::sso::settings::CALLBACK_PATH;

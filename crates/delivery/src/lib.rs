@@ -21,10 +21,6 @@ mod lane_sender;
 pub use applied::{Applied, Refused, Span};
 pub use lane_sender::{LaneSender, Offer};
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `LaneSender`")]
-pub type Courier = LaneSender;
-
 /// Maximum number of disjoint runs that a lane can have after its prefix.
 pub const MAX_RUNS: usize = 8;
 

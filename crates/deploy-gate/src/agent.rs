@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use api_types::internal::GateLatency;
+use api_types::GateLatency;
 use model::monitor::GateSpec;
 use serde::{Deserialize, Serialize};
 

@@ -18,8 +18,6 @@ mod evidence;
 mod excuse;
 mod former_versions;
 mod gate;
-#[doc(hidden)]
-pub mod internal;
 mod missing;
 mod promotion;
 mod regional;
@@ -34,6 +32,7 @@ mod tracking;
 pub use agent::{Agent, Probe, ProbeResult};
 pub use conditions::Condition;
 pub use gate::Gate;
+pub use tracking::*;
 
 /// A duration in milliseconds, or a time in milliseconds since the Unix epoch.
 pub type Ms = u64;

@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{AlertDescription, Error, SignatureScheme};
-use x509::internal::certified_key;
+use x509::certified_key;
 
 use crate::options::{ClientIdentity, SetupError};
 use crate::verify;

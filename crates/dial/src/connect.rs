@@ -229,7 +229,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_port_is_refused() {
-        let port = ports::internal::free_address().port();
+        let port = ports::free_address().port();
         let error = race(&["127.0.0.1".parse().unwrap()], port)
             .await
             .unwrap_err()

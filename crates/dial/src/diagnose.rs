@@ -7,11 +7,11 @@
 
 use std::time::Duration;
 
-use model::internal::long_duration;
+use model::long_duration;
 use model::report::CertificateFault as Fault;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error};
-use x509::internal::{Client, Rejection, RejectionKind, Unsupported, common_names, verify_host};
+use x509::{Client, Rejection, RejectionKind, Unsupported, common_names, verify_host};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry::OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS;
 use x509_parser::prelude::{FromDer as _, X509Certificate};

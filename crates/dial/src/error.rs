@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 
-use model::Reason;
-use model::internal::without_error_number;
 use model::report::Tls;
+use model::{Reason, without_error_number};
 
 use crate::resolve::Resolution;
 

@@ -58,37 +58,28 @@ use portable as os;
 
 pub use address::{AddressPolicy, Allow, AllowError, Origin};
 pub use client_certificate::{Identity, IdentityError, alert_reason, late_alert};
+pub use dialer::egress::EgressProxy;
+pub use dialer::policy::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
 pub use dialer::{Connection, Dialer, Progress, Watch};
 pub use endpoint::Endpoint;
 pub use error::DialError;
 pub use external::External;
-pub use io::Io;
+pub use fallback::{AddressLog, Fallback};
+pub use io::{Io, TcpStats};
 pub use options::{ClientIdentity, DialerOptions, Family, SetupError, TlsOptions};
-pub use proxy::{Proxy, ProxyError};
+pub use proxy::environment::{ignored_proxy_variable, proxy_variable};
+pub use proxy::{Proxy, ProxyError, proxy_argument};
 #[cfg(feature = "http3")]
 pub use quic::{Intake, Quic};
-pub use resolve::Resolution;
+pub use rebinding::RebindingGuard;
+pub use renegotiation::{RENEGOTIATION_REFUSED, Renegotiation};
+pub use resolve::facts::{DnsFacts, dns_facts};
+pub use resolve::{Resolution, reverse_name};
 pub use resume::Session;
 pub use roots::{Roots, RootsError};
-pub use route::has_route;
+pub use route::{LocalFailure, LocalFailures, has_route, lacks_route};
 pub use share::{ByteBudget, ByteShare};
 pub use sni::{Sni, SniError};
 pub use system::{SystemRoots, system_roots};
 pub use tls::Alpn;
-
-/// Items that only other Parallax crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::dialer::egress::EgressProxy;
-    pub use crate::dialer::policy::{NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
-    pub use crate::fallback::{AddressLog, Fallback};
-    pub use crate::io::TcpStats;
-    pub use crate::proxy::environment::{ignored_proxy_variable, proxy_variable};
-    pub use crate::proxy::proxy_argument;
-    pub use crate::rebinding::RebindingGuard;
-    pub use crate::renegotiation::{RENEGOTIATION_REFUSED, Renegotiation};
-    pub use crate::resolve::facts::{DnsFacts, dns_facts};
-    pub use crate::resolve::reverse_name;
-    pub use crate::route::{LocalFailure, LocalFailures, lacks_route};
-    pub use crate::verify::Deviation;
-}
+pub use verify::Deviation;

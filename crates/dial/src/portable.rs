@@ -5,7 +5,7 @@ use std::path::Path;
 use hickory_resolver::net::NetError;
 
 #[cfg(not(target_os = "linux"))]
-use crate::internal::TcpStats;
+use crate::TcpStats;
 use crate::resolve::sources::Servers;
 
 /// On macOS, `resolv.conf` lacks the name servers of a VPN.

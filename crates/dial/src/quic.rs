@@ -16,8 +16,7 @@ use std::time::Duration;
 use model::report::Tls;
 use model::{Phase, Reason};
 use quinn::crypto::rustls::{HandshakeData, NoInitialCipherSuite, QuicClientConfig};
-use quinn::{ClientConfig, Connecting, EndpointConfig, TokioRuntime};
-use quinn::{TransportConfig, VarInt};
+use quinn::{ClientConfig, Connecting, EndpointConfig, TokioRuntime, TransportConfig, VarInt};
 
 pub use socket::Intake;
 use socket::Socket;

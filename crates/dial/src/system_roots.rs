@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use tokio::time::Instant;
-use x509::internal::Trusted;
+use x509::Trusted;
 
 use crate::chain_cache::Digest;
 

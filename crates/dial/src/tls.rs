@@ -13,7 +13,7 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, NamedGroup, RootC
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use x509::internal::Unsupported;
+use x509::Unsupported;
 
 use crate::client_certificate::{ClientCertResolver, Identity};
 use crate::error::DialError;

@@ -7,7 +7,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error};
-use x509::internal::{Chain, Client, Sent, Trusted, Verified, verify as verify_chain};
+use x509::{Chain, Client, Sent, Trusted, Verified, verify as verify_chain};
 
 use crate::chain_cache::{ChainCache, Digest};
 use crate::system_roots::SystemRoots;

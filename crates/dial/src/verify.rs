@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
-use x509::internal::{
+use x509::{
     Rejection, RejectionKind, Remarks, Sent, Unsupported, verify_tls12_signature,
     verify_tls13_signature,
 };

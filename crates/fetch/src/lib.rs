@@ -19,21 +19,15 @@ mod failure;
 mod legacy;
 mod resolver;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::legacy::reason;
-}
-
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use dial::internal::{EgressProxy, ignored_proxy_variable};
-use dial::{Dialer, Origin};
+use dial::{Dialer, EgressProxy, Origin, ignored_proxy_variable};
 use http::{HeaderMap, Method, StatusCode, header};
 use url::Url;
 
 pub use client::{Client, ClientOptions, Streaming};
+pub use legacy::reason;
 
 use failure::Failure;
 
@@ -108,7 +102,7 @@ pub struct FetchError {
 
 impl FetchError {
     fn add_proxy_hint(&mut self) {
-        if internal::reason(self) != Some(model::Reason::DnsBlockedAddr)
+        if reason(self) != Some(model::Reason::DnsBlockedAddr)
             && let Ok(server) = self.host.parse()
             && let Some(variable) = ignored_proxy_variable(&server)
         {
@@ -130,10 +124,6 @@ impl FetchError {
 /// connection.
 #[derive(Debug, Default)]
 pub struct CachedConnection(Option<Client>);
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `CachedConnection`")]
-pub type Kept = CachedConnection;
 
 /// Sends a request over a new connection and reads the whole response.
 ///

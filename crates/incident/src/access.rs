@@ -1,8 +1,8 @@
-//! Finds the refusals whose severity can change without a transition. This module is internal to Parallax.
+//! Finds the refusals whose severity can change without a transition.
 
 use api_types::incidents::{IncidentSeverity, MemberState};
-use assessment::internal::{Cause, is_refusal, is_serving};
-use model::internal::pages_on_refusal;
+use assessment::{Cause, is_refusal, is_serving};
+use model::pages_on_refusal;
 use model::verdict::Verdict;
 
 use crate::engine::Engine;

@@ -1,6 +1,6 @@
 //! Lists the monitors whose failed probes an incident keeps.
 
-use assessment::internal::Concern;
+use assessment::Concern;
 
 use crate::engine::Engine;
 use crate::topic::Topic;

@@ -1,7 +1,7 @@
 //! Reads facts out of labels and sentences, for rows of earlier releases and for the released types.
 
 use api_types::member_facts::MemberFacts;
-use assessment::internal::{Assessment, Cause, Lockout};
+use assessment::{Assessment, Cause, Lockout};
 use model::Reason;
 use model::verdict::Verdict;
 

@@ -17,8 +17,6 @@ mod affected;
 mod audience;
 mod engine;
 mod example;
-#[doc(hidden)]
-pub mod internal;
 mod legacy;
 mod local_fault;
 mod member;
@@ -28,19 +26,29 @@ mod perspective;
 mod problem;
 mod record;
 mod recovery;
-mod released;
 mod render;
 mod topic;
 mod update;
 mod verdicts;
 
-pub use engine::{ActionError, Manual, Note, Track, Write};
+pub use access::Known;
+pub use affected::Affected;
+pub use engine::actions::{DEFAULT_SNOOZE, MAX_SNOOZE};
+pub use engine::ignored::Ignorable;
+pub use engine::notes::RevisionError;
+pub use engine::responses::Author;
+pub use engine::teams::{Team, TeamRule};
+pub use engine::{ActionError, Engine, Manual, Note, Track, Write};
 pub use example::example;
 pub use member::Member;
 pub use observation::{Condition, Details, Group, MonitorInfo, Observation, Signal, Subject};
+pub use open_alerts::OpenAlert;
+pub use problem::edit_window;
 pub use record::{Entry, Header, Record};
-pub use released::Engine;
-pub use verdicts::VerdictChange;
+pub use render::edit_sentence;
+pub use topic::{Topic, member_name};
+pub use update::Update;
+pub use verdicts::{VerdictChange, updates};
 
 /// Milliseconds since the Unix epoch, or a duration in milliseconds.
 pub type Ms = u64;

@@ -1,7 +1,7 @@
 //! A fault of one place keeps its start, whatever verdicts it passes through.
 
 use api_types::incidents::IncidentSeverity;
-use assessment::internal::Impact;
+use assessment::Impact;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 

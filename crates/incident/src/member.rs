@@ -6,8 +6,8 @@ mod onset;
 use std::collections::BTreeSet;
 
 use api_types::incidents::{IncidentSeverity, MemberState};
-use assessment::internal::{Assessment, WHOLE_MESH};
-use model::internal::login;
+use assessment::{Assessment, WHOLE_MESH};
+use model::login;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::{IncidentDeploy, IncidentEvidence, IncidentKind, IncidentSeverity};
-use assessment::internal::Concern;
+use assessment::Concern;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Lists the subjects that have an open page or warning.
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
-use assessment::internal::Part;
+use assessment::Part;
 
 use crate::engine::Engine;
 use crate::topic::Topic;
@@ -71,8 +71,9 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::Author;
-    use crate::{Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject};
+    use crate::{
+        Author, Condition, Details, Group, MINUTE, MonitorInfo, Ms, Observation, Signal, Subject,
+    };
     use IncidentSeverity::{Critical, Warning};
 
     fn observe(engine: &mut Engine, name: &str, signal: Signal, at: Ms) {

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::incidents::{MemberState, TimelineEntry, TimelineEvent};
-use api_types::internal::NOTE_REVISION;
+use api_types::{NOTE_REVISION, Time};
 
 use crate::audience::Addressed;
 use crate::engine::notes::revision_of;

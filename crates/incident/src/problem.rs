@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use api_types::member_facts::MemberFacts;
-use assessment::internal::Assessment;
+use assessment::Assessment;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 

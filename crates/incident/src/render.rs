@@ -8,7 +8,7 @@ use api_types::incidents::{
     Incident, IncidentDeploy, IncidentEvidence, IncidentMember, MemberState,
 };
 use api_types::member_facts::MonitorEdit;
-use assessment::internal::{Cause, Headline, Selection};
+use assessment::{Cause, Headline, Selection};
 
 use crate::perspective::Perspective;
 use crate::problem::Problem;

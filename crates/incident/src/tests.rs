@@ -27,8 +27,10 @@ use api_types::incidents::{
 use model::verdict::Verdict;
 use model::{Reason, Step};
 
-use crate::internal::{Author, Engine, Team};
-use crate::{Entry, Header, Member, MonitorInfo, Ms, Record, Subject, Track, VerdictChange, Write};
+use crate::{
+    Author, Engine, Entry, Header, Member, MonitorInfo, Ms, Record, Subject, Team, Track,
+    VerdictChange, Write,
+};
 
 const START: Ms = 1_800_000_000_000;
 

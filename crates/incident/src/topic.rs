@@ -4,7 +4,7 @@
 //! that does not know the prefix takes the whole name for a deleted monitor, and closes its incident.
 
 use api_types::incidents::IncidentKind;
-use assessment::internal::{Concern, Symptom};
+use assessment::{Concern, Symptom};
 
 use crate::{Record, Subject};
 

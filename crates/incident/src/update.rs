@@ -1,7 +1,7 @@
 //! The input of the engine that Parallax uses.
 
 use api_types::member_facts::MemberFacts;
-use assessment::internal::{Assessment, Cause, Closure, Impact, is_refusal};
+use assessment::{Assessment, Cause, Closure, Impact, is_refusal};
 use model::verdict::Verdict;
 
 use crate::problem::Problem;

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use api_types::incidents::{IncidentEvidence, IncidentSeverity};
-use api_types::internal::differing_errors;
+use api_types::differing_errors;
+use api_types::incidents::{IncidentEvidence, IncidentSeverity, WitnessState};
 use api_types::member_facts::{FailingCount, MemberFacts};
-use assessment::internal::{
+use assessment::{
     Alert, Assessment, CERTIFICATE_SCOPE, CONTRACT_SCOPE, Cause, Impact, Number, Part,
     RENEWAL_LIMITED, ahead_sentence, is_path, is_refusal, place_name, sides,
 };
-use model::internal::failure;
 use model::verdict::Verdict;
-use model::{Class, Reason};
+use model::{Class, Reason, failure};
 
 use crate::legacy::share_in;
 use crate::update::Update;
@@ -44,6 +43,27 @@ pub struct VerdictChange {
 }
 
 impl VerdictChange {
+    /// Returns what the transition shows about the monitor's availability, and about the mesh.
+    #[must_use]
+    pub fn observations(self) -> [Observation; 2] {
+        let assessment = self.assess();
+        updates(self, assessment, None).map(|update| update.observation)
+    }
+
+    /// Returns the assessment that the fields of this type allow.
+    pub(crate) fn assess(&self) -> Assessment {
+        let (reason, scope) = (self.reason.as_deref(), self.scope.as_deref());
+        let is_reached = self.evidence.independent_ok > 0;
+        let mut assessment = Assessment::of_verdict(self.verdict, reason, scope, is_reached);
+
+        let witnesses = self.evidence.witnesses.iter();
+        let failing = witnesses.filter(|witness| witness.state == WitnessState::Failing);
+        assessment.place.regions = failing.map(|witness| witness.region.clone()).collect();
+        assessment.since = self.since;
+        assessment.is_urgent = self.page;
+        assessment
+    }
+
     fn mesh_signal(&self, it: &Assessment) -> Signal {
         if it.cause != Cause::MeshAnomaly {
             return Signal::Clear;

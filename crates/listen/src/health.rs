@@ -10,7 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
-use x509::internal::{verify_tls12_signature, verify_tls13_signature};
+use x509::{verify_tls12_signature, verify_tls13_signature};
 
 /// Timeout for connecting and for each read or write.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn closed_port_is_unhealthy() {
-        let closed = ports::internal::free_address();
+        let closed = ports::free_address();
         assert!(check(closed, false, "/").is_err());
     }
 

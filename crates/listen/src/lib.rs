@@ -17,7 +17,3 @@ mod write_timeout;
 
 pub use accept::Acceptor;
 pub use write_timeout::WriteTimeout;
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `WriteTimeout`")]
-pub type Patient<T> = WriteTimeout<T>;

@@ -8,7 +8,7 @@ use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SingleCertAndKey;
-use x509::internal::certified_key;
+use x509::certified_key;
 
 /// A listener's active TLS configuration, which can be replaced at runtime. New connections use the
 /// new configuration and open connections are unaffected. Clones share their state.

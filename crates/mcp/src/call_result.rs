@@ -10,7 +10,7 @@ mod tests;
 use std::io::Cursor;
 
 use model::expect::Assertion;
-use model::internal::{demands_error, wrapped_text};
+use model::{demands_error, wrapped_text};
 use serde_json::{Value, json};
 
 use crate::Findings;

@@ -9,8 +9,9 @@ mod signatures;
 mod wording;
 
 use http::StatusCode;
-use model::internal::{QUOTA_MARK, asks_for_browser, is_aimed_at_caller, response, states_quota};
-use model::{CheckId, Reason, Step};
+use model::{
+    CheckId, QUOTA_MARK, Reason, Step, asks_for_browser, is_aimed_at_caller, response, states_quota,
+};
 use regex::bytes::{Regex, RegexBuilder};
 use url::Url;
 

@@ -6,10 +6,10 @@ pub(crate) mod readings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::internal::CallLimit;
 use model::report::{CheckReport, ServerInfo, StepReport};
 use model::{
-    CheckId, Client, Era, Failure, ListKind, Phase, Reason, Revision, Severity, Step, Transport,
+    CallLimit, CheckId, Client, Era, Failure, ListKind, Phase, Reason, Revision, Severity, Step,
+    Transport,
 };
 
 use crate::call_result::CallResult;

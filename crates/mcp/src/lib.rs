@@ -50,38 +50,31 @@ mod sse;
 mod timing;
 mod valid_schemas;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::additions::{Addition, Part};
-    pub use crate::call_result::{CallResult, PlainError, take_call_results};
-    pub use crate::findings::readings::{call_limit, server_date};
-    pub use crate::findings::{exempt_legacy_clients, unchecked_tools, undecided_check, untimed};
-    pub use crate::json_text::JsonText;
-    pub use crate::listing::take_later_tools;
-    pub use crate::negotiate::LISTS_BOTH_ERAS;
-    pub use crate::quota::{Quota, QuotaLog, stated_quota};
-    pub use crate::request::WIDGET_TYPE;
-    pub use crate::sequence::depth::Depth;
-    pub use crate::sequence::error_results::{ErrorRule, JudgedCalls, judged_calls};
-    pub use crate::sequence::evidence::{
-        RawResponse, idempotent_tools, sent_arguments, take_failing_response,
-    };
-    pub use crate::sequence::list_changes::{ListWait, read_lists};
-    pub use crate::sequence::options::PlanOptions;
-    pub use crate::sequence::paused_calls::PausedCalls;
-    pub use crate::sequence::reads::Read;
-    pub use crate::sequence::start::{challenge_request, with_depth};
-    pub use crate::sequence::widgets::{
-        WidgetBody, WidgetNaming, WidgetRead, WidgetResource, take_widgets, widget_uris,
-    };
-}
-
+pub use additions::{Addition, Part};
+pub use call_result::{CallResult, PlainError, take_call_results};
 pub use era_cache::{EraCache, EraRecord};
 pub use exchange::{Command, ExchangeId, Head, Request};
-pub use findings::Findings;
-pub use listing::Listing;
+pub use findings::readings::{call_limit, server_date};
+pub use findings::{Findings, exempt_legacy_clients, unchecked_tools, undecided_check, untimed};
+pub use json_text::JsonText;
+pub use listing::{Listing, take_later_tools};
 pub use model::challenge;
+pub use negotiate::LISTS_BOTH_ERAS;
 pub use plan::{ClientInfo, Plan, ToolCall};
+pub use quota::{Quota, QuotaLog, stated_quota};
+pub use request::WIDGET_TYPE;
 pub use retry_after::retry_after;
 pub use sequence::Sequence;
+pub use sequence::depth::Depth;
+pub use sequence::error_results::{ErrorRule, JudgedCalls, judged_calls};
+pub use sequence::evidence::{
+    RawResponse, idempotent_tools, sent_arguments, take_failing_response,
+};
+pub use sequence::list_changes::{ListWait, read_lists};
+pub use sequence::options::PlanOptions;
+pub use sequence::paused_calls::PausedCalls;
+pub use sequence::reads::Read;
+pub use sequence::start::{challenge_request, with_depth};
+pub use sequence::widgets::{
+    WidgetBody, WidgetNaming, WidgetRead, WidgetResource, take_widgets, widget_uris,
+};

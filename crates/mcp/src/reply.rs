@@ -11,7 +11,7 @@ mod size_limit;
 
 use std::time::Duration;
 
-use model::internal::response::quote;
+use model::response::quote;
 use model::{CheckId, Reason, Step};
 
 use crate::classify::looks_like_html;

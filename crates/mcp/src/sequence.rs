@@ -45,8 +45,7 @@ mod workarounds;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use model::internal::{CallLimit, PathBudget};
-use model::{CheckId, Failure, Outcome, Phase, Reason, Step};
+use model::{CallLimit, CheckId, Failure, Outcome, PathBudget, Phase, Reason, Step};
 use serde_json::Value;
 
 use crate::exchange::{Command, ExchangeId, Head};

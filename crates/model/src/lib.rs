@@ -29,7 +29,7 @@ pub mod challenge;
 pub mod check;
 pub mod client;
 pub mod closed;
-mod cold_start;
+pub mod cold_start;
 pub mod contract;
 pub mod credential;
 mod durations;
@@ -46,7 +46,7 @@ pub mod json;
 pub mod json_schema;
 mod legacy;
 mod lifetime;
-mod login;
+pub mod login;
 pub mod mask;
 pub mod monitor;
 mod os_error;
@@ -57,7 +57,7 @@ pub mod reason;
 mod refusal;
 pub mod regional;
 pub mod report;
-mod response;
+pub mod response;
 mod round_trip;
 pub mod route;
 mod setup;
@@ -73,82 +73,60 @@ pub mod verdict;
 mod widget;
 mod words;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::allowance::{Allowance, Unusual};
-    /// The timeouts for a server that scales to zero.
-    pub mod cold_start {
-        pub use crate::cold_start::*;
-    }
-
-    /// The results of a login check.
-    pub mod login {
-        pub use crate::login::*;
-    }
-
-    /// The response to a failed probe.
-    pub mod response {
-        pub use crate::response::*;
-    }
-
-    pub use crate::call_limit::CallLimit;
-    pub use crate::client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
-    pub use crate::client::{is_old_revision, lacks_legacy_era};
-    pub use crate::durations::{backoff, long_duration, short_duration};
-    pub use crate::expect::assertion::{describe_assertion, written_assertion};
-    pub use crate::expect::budget::{OverLimit, PathBudget};
-    pub use crate::expect::check::{Checked, check_body, check_result};
-    pub use crate::expect::demands::{demands_content, demands_error};
-    pub use crate::expect::path::{capture, instance_name};
-    pub use crate::file::json::json_depth;
-    pub use crate::json_schema::meta::Draft;
-    pub use crate::legacy::{read_summary, without_codes};
-    pub use crate::lifetime::certificate_lifetime;
-    pub use crate::monitor::capabilities::{agent_capabilities, required_capabilities};
-    pub use crate::monitor::gate::{deserialize_warmup, parse_warmup};
-    pub use crate::monitor::limits::{MAX_STORED_DEPTH, export_problem};
-    pub use crate::monitor::load::{default_interval, probes_per_day};
-    pub use crate::monitor::minimal::without_defaults;
-    pub use crate::monitor::policy::{clear_preset_span, pages_on_refusal};
-    pub use crate::monitor::secret::HIDDEN;
-    pub use crate::monitor::url_secrets::{
-        UrlSecrets, has_hidden_part, hidden_url_fields, hide_url_secrets, keep_url_secrets,
-        secret_url_fields,
-    };
-    pub use crate::monitor::usage::{Usage, affects_result};
-    pub use crate::monitor::validation::MAX_CALLS;
-    pub use crate::os_error::without_error_number;
-    pub use crate::refusal::{QUOTA_MARK, asks_for_browser, is_aimed_at_caller, states_quota};
-    pub use crate::round_trip::round_trip_us;
-    pub use crate::setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
-    pub use crate::tool_choice::{ToolChoice, slow_call};
-    pub use crate::tool_result::{
-        AssertionOffer, ERROR_RESULT, ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS,
-        ResultPreview, TEXT_PATH, describes_error, has_assertion, quote_result, wrapped_text,
-    };
-    pub use crate::tool_review::{ToolFinding, ToolReview, ToolSize};
-    pub use crate::widget::{
-        MAX_WIDGETS, RegionalWidgetFault, WIDGET_BROKEN, Widget, WidgetReport, WidgetState,
-    };
-    pub use crate::words::{
-        Advice, change, changed_tools, changes, class_name, failure, group_changes, hosted,
-        next_step, phrase, phrase_of_code, region_name, verdict_name, with_status,
-    };
-}
-
+pub use allowance::{Allowance, Unusual};
+pub use call_limit::CallLimit;
 pub use check::{CheckId, Profile, Severity};
-pub use client::Client;
+pub use client::marks::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
+pub use client::{Client, is_old_revision, lacks_legacy_era};
+pub use durations::{backoff, long_duration, short_duration};
 pub use era::{Era, EraPolicy, Revision, Transport};
+pub use expect::assertion::{describe_assertion, written_assertion};
+pub use expect::budget::{OverLimit, PathBudget};
+pub use expect::check::{Checked, check_body, check_result};
+pub use expect::demands::{demands_content, demands_error};
+pub use expect::path::{capture, instance_name};
+pub use file::json::json_depth;
+pub use json_schema::meta::Draft;
+pub use legacy::{read_summary, without_codes};
+pub use lifetime::certificate_lifetime;
+pub use monitor::capabilities::{agent_capabilities, required_capabilities};
+pub use monitor::gate::{deserialize_warmup, parse_warmup};
+pub use monitor::limits::{MAX_STORED_DEPTH, export_problem};
+pub use monitor::load::{default_interval, probes_per_day};
+pub use monitor::minimal::without_defaults;
+pub use monitor::policy::{clear_preset_span, pages_on_refusal};
+pub use monitor::secret::HIDDEN;
+pub use monitor::url_secrets::{
+    UrlSecrets, has_hidden_part, hidden_url_fields, hide_url_secrets, keep_url_secrets,
+    secret_url_fields,
+};
+pub use monitor::usage::{Usage, affects_result};
+pub use monitor::validation::MAX_CALLS;
 pub use monitor::{
     Monitor, MonitorDefinition, MonitorId, MonitorOptions, MonitorSpec, RegionState,
 };
+pub use os_error::without_error_number;
 pub use outcome::{Failure, Outcome};
 pub use period::Period;
 pub use reason::{Class, Reason};
+pub use refusal::{QUOTA_MARK, asks_for_browser, is_aimed_at_caller, states_quota};
 pub use report::Report;
+pub use round_trip::round_trip_us;
 pub use route::ConnectTo;
+pub use setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
 pub use step::{ListKind, Phase, Step};
 pub use target::TargetUrl;
-pub use tool_review::Application;
+pub use tool_choice::{ToolChoice, slow_call};
+pub use tool_result::{
+    AssertionOffer, ERROR_RESULT, ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS, ResultPreview,
+    TEXT_PATH, describes_error, has_assertion, quote_result, wrapped_text,
+};
+pub use tool_review::{Application, ToolFinding, ToolReview, ToolSize};
 pub use trace_context::TraceId;
+pub use widget::{
+    MAX_WIDGETS, RegionalWidgetFault, WIDGET_BROKEN, Widget, WidgetReport, WidgetState,
+};
+pub use words::{
+    Advice, change, changed_tools, changes, class_name, failure, group_changes, hosted, next_step,
+    phrase, phrase_of_code, region_name, verdict_name, with_status,
+};

@@ -12,7 +12,7 @@ mod teams;
 mod telegram;
 pub(crate) mod webhook;
 
-use resource::internal::Channel;
+use resource::Channel;
 
 use crate::capabilities::{Capabilities, Pacing};
 use crate::context::Context;

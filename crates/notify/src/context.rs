@@ -7,8 +7,8 @@ use api_types::deploys::Deploy;
 use api_types::failures::{IncidentDetail, IncidentFailure};
 use api_types::incidents::Incident;
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
-use assessment::internal::{Cause, Selection, is_path, regional_sides};
-use model::internal::response::fingerprint;
+use assessment::{Cause, Selection, is_path, regional_sides};
+use model::response::fingerprint;
 use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,6 @@
 //! Decides whether two settings of a channel reach the same alerts.
 
-use resource::ChannelSpec;
-use resource::internal::Channel;
+use resource::{Channel, ChannelSpec};
 use url::Url;
 
 use crate::channels::descriptor;

@@ -1,10 +1,9 @@
 //! Why an alert ends. Only a recovery may be reported as one.
 
-use api_types::Time;
 use api_types::incidents::{Incident, IncidentMember, MemberState, TimelineEntry, TimelineEvent};
-use api_types::internal::{has_ended_without_recovery, is_ended_by_edit};
 use api_types::member_facts::MonitorEdit;
-use assessment::internal::Closure;
+use api_types::{Time, has_ended_without_recovery, is_ended_by_edit};
+use assessment::Closure;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Context;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, MemberState};
 use api_types::member_facts::MemberFacts;
-use assessment::internal::Selection;
+use assessment::Selection;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Context;

@@ -4,7 +4,7 @@ use api_types::deploys::Deploy;
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
 use api_types::incidents::Incident;
-use api_types::internal::is_closed_without_recovery;
+use api_types::is_closed_without_recovery;
 use serde::{Deserialize, Serialize};
 
 use crate::legacy::CLOSED;

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use resource::ChannelSpec;
-use resource::internal::Channel;
+use resource::{Channel, ChannelSpec};
 use serde_json::{Value, json};
 
 use crate::channels::{Sent, alertmanager, descriptor, pagerduty, webhook};

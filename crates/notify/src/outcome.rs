@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::internal::backoff as backoff_delay;
+use model::backoff as backoff_delay;
 
 /// Delay after the first failure. It doubles with each further one.
 const FIRST_DELAY: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use resource::internal::Channel;
+use resource::Channel;
 use url::Url;
 
 /// The maximum length of a receiver's text in an error, in characters.

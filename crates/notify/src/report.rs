@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::deliveries::{ChannelHealth, ChannelState};
 use api_types::recipients::{self as wire, Recipients};
-use resource::internal::Channel;
-use resource::{IncidentKind, IncidentSeverity, ResourceSet};
+use resource::{Channel, IncidentKind, IncidentSeverity, ResourceSet};
 
 use crate::readiness::is_usable;
 use crate::recipients::{Recipient, fallback_recipients, is_silenced, recipients};

@@ -4,8 +4,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use dial::Dialer;
-use resource::ChannelSpec;
-use resource::internal::Channel;
+use resource::{Channel, ChannelSpec};
 
 use crate::channels::{self, Job, descriptor};
 use crate::context::Context;

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 use lettre::Address;
 use lettre::transport::smtp::commands::{Data, Mail, Rcpt, Rset};
 use lettre::transport::smtp::extension::{Extension, MailParameter};
-use resource::internal::MailOptions;
+use resource::MailOptions;
 use url::Url;
 
 use self::login::Login;

@@ -1,6 +1,6 @@
 //! Makes untrusted text inert, and fits it into a limit.
 
-pub(crate) use model::internal::long_duration as duration;
+pub(crate) use model::long_duration as duration;
 
 /// Text that clients turn into a link or a mention, and its inert spelling.
 const DEFANGED: [(&str, &str); 7] = [

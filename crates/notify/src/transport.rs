@@ -4,13 +4,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use dial::internal::{EgressProxy, NOT_ON_ALLOW_LIST, PLAIN_HTTP_BLOCKED};
-use dial::{DialError, Dialer, Origin};
-use fetch::internal::reason as failure_reason;
-use fetch::{Client, ClientOptions, Fetch, FetchError};
+use dial::{DialError, Dialer, EgressProxy, NOT_ON_ALLOW_LIST, Origin, PLAIN_HTTP_BLOCKED};
+use fetch::{Client, ClientOptions, Fetch, FetchError, reason as failure_reason};
 use http::{HeaderMap, Method, StatusCode, header};
 use model::Reason;
-use resource::internal::Channel;
+use resource::Channel;
 use serde_json::Value;
 use url::Url;
 

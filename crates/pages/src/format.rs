@@ -1,11 +1,10 @@
 //! Formats numbers, times and text. The functions are methods, which templates can call on values
 //! and references alike.
 
-use api_types::Time;
-use api_types::internal::without_check_ids;
+use api_types::{Time, without_check_ids};
 use askama::Template;
 use askama::filters::HtmlSafe;
-use model::internal::{phrase_of_code, short_duration};
+use model::{phrase_of_code, short_duration};
 
 /// Stands for a missing value.
 pub(crate) const MISSING: &str = "–";

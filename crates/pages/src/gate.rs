@@ -1,8 +1,8 @@
 //! The page of one deploy gate.
 
+use api_types::GateFindings;
 use api_types::gate_evidence::{ConditionState, Decision, ShareTest};
 use api_types::gates::{Gate, GateOverrideRequest};
-use api_types::internal::GateFindings;
 use askama::Template;
 
 use crate::format::{MISSING, Moment as _, Number as _, Text as _, ratio};

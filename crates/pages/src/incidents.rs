@@ -7,7 +7,6 @@ mod strips;
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::contract::Contract;
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::deploys::Deploy;
@@ -16,12 +15,12 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentState, MemberState, TimelineEntry, TimelineEvent,
 };
-use api_types::internal::{
-    EDIT_NOTE, StatusDetail, differing_errors, ended_at, facts_in, has_ended_without_recovery,
-    recovered_at,
-};
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use api_types::status::{Status, TraceComparison};
+use api_types::{
+    EDIT_NOTE, StatusDetail, Time, differing_errors, ended_at, facts_in,
+    has_ended_without_recovery, recovered_at,
+};
 use askama::Template;
 use model::contract::ChangeClass;
 use model::monitor::WarningKind;

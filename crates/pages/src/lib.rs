@@ -36,42 +36,31 @@ mod tests;
 mod tool_lists;
 mod wording;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::access::{AuditPage, KeysPage};
-    pub use crate::ack::AckPage;
-    pub use crate::charts::{Percentile, RegionHistory, RoundTripHistory, RoundTripPoint};
-    pub use crate::deploys::DeployView;
-    pub use crate::form::{Field, FormContent, FormPage, Input, Item, Section};
-    pub use crate::gate::GateView;
-    pub use crate::incidents::{IncidentFilters, IncidentView, IncidentsView, Surroundings};
-    pub use crate::login::{InvitationPage, LoginView};
-    pub use crate::maintenance::MaintenancePage;
-    pub use crate::manual::{Article, Hit, ManualIndex, ManualPage, ManualSearchPage};
-    pub use crate::mesh::MeshView;
-    pub use crate::monitor::{
-        MonitorView, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe, Tab,
-        Uptime, UsualProbe,
-    };
-    pub use crate::overview::row::OverviewRow;
-    pub use crate::overview::sort::Sort;
-    pub use crate::overview::view::OverviewView;
-    pub use crate::reports::{PastStatusPage, ReportPage};
-    pub use crate::slos::SloView;
-    pub use crate::tool_lists::ToolLists;
-}
-
+pub use access::{AuditPage, KeysPage};
+pub use ack::AckPage;
 pub use askama::Template;
 pub use assets::{ASSETS, Asset};
-pub use charts::Histogram;
-pub use deploys::{DeployPage, DeploysPage};
+pub use charts::{Histogram, Percentile, RegionHistory, RoundTripHistory, RoundTripPoint};
+pub use deploys::{DeployPage, DeployView, DeploysPage};
+pub use form::{Field, FormContent, FormPage, Input, Item, Section};
 pub use frame::{Frame, Notice, Scopes};
-pub use gate::GatePage;
-pub use incidents::{IncidentPage, IncidentsPage};
-pub use login::{ErrorPage, LoginPage};
-pub use mesh::MeshPage;
-pub use monitor::{MonitorPage, Range};
+pub use gate::{GatePage, GateView};
+pub use incidents::{
+    IncidentFilters, IncidentPage, IncidentView, IncidentsPage, IncidentsView, Surroundings,
+};
+pub use login::{ErrorPage, InvitationPage, LoginPage, LoginView};
+pub use maintenance::MaintenancePage;
+pub use manual::{Article, Hit, ManualIndex, ManualPage, ManualSearchPage};
+pub use mesh::{MeshPage, MeshView};
+pub use monitor::{
+    MonitorPage, MonitorView, Period, PhaseHistory, Phases, Probes, Range, STRIP_INTERVALS,
+    StoredProbe, Tab, Uptime, UsualProbe,
+};
 pub use overview::OverviewPage;
+pub use overview::row::OverviewRow;
+pub use overview::sort::Sort;
+pub use overview::view::OverviewView;
 pub use probe::{AddMonitorPage, MonitorForm, ProbePage};
-pub use slos::{SloPage, SlosPage};
+pub use reports::{PastStatusPage, ReportPage};
+pub use slos::{SloPage, SloView, SlosPage};
+pub use tool_lists::ToolLists;

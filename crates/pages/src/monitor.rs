@@ -12,12 +12,10 @@ mod tab;
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::contract::{Contract, LockFile};
 use api_types::deploys::Deploy;
 use api_types::history::History;
 use api_types::incidents::Incident;
-use api_types::internal::{REGION_PHASES, StatusDetail};
 use api_types::maintenance::MaintenancePeriod;
 use api_types::monitors::Monitor;
 use api_types::recipients::{Recipient, Recipients};
@@ -25,10 +23,9 @@ use api_types::routes::Routes;
 use api_types::slos::SloStatus;
 use api_types::status::Status;
 use api_types::transitions::Transition;
+use api_types::{REGION_PHASES, StatusDetail, Time};
 use askama::Template;
-use model::MonitorDefinition;
-use model::internal::describe_assertion;
-use model::internal::{ToolReview, Widget, WidgetState};
+use model::{MonitorDefinition, ToolReview, Widget, WidgetState, describe_assertion};
 
 use crate::charts::{Histogram, Percentile, RegionHistory};
 use crate::deploys::Named as _;

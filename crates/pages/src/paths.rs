@@ -7,13 +7,11 @@ mod tests;
 
 use std::net::IpAddr;
 
-use api_types::Time;
 use api_types::incidents::{Incident, IncidentWitness, WitnessState};
-use api_types::internal::StatusDetail;
-use api_types::internal::{Delay, added_delay};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::routes::Routes;
 use api_types::status::{Status, TraceComparison};
+use api_types::{Delay, StatusDetail, Time, added_delay};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::trace::{Hop, Trace, TraceEnd};

@@ -4,18 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::{FailedProbe, GateFindings, StatusDetail};
 use api_types::status::Status;
+use api_types::{FailedProbe, GateFindings, StatusDetail};
 use askama::Template as _;
-use model::internal::read_summary;
+use model::read_summary;
 
-use crate::internal::{
-    DeployView, GateView, IncidentFilters, IncidentView, IncidentsView, LoginView, MeshView,
-    MonitorView, OverviewRow, OverviewView, Percentile, Period, SloView, ToolLists,
-};
 use crate::{
-    DeployPage, GatePage, IncidentPage, IncidentsPage, LoginPage, MeshPage, MonitorPage,
-    OverviewPage, SloPage,
+    DeployPage, DeployView, GatePage, GateView, IncidentFilters, IncidentPage, IncidentView,
+    IncidentsPage, IncidentsView, LoginPage, LoginView, MeshPage, MeshView, MonitorPage,
+    MonitorView, OverviewPage, OverviewRow, OverviewView, Percentile, Period, SloPage, SloView,
+    ToolLists,
 };
 
 /// Reads a released status as the response of an older coordinator, which lacks the same fields.

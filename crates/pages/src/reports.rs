@@ -1,8 +1,7 @@
 //! The uptime report, and a monitor's status at a past time.
 
-use api_types::Time;
-use api_types::internal::{
-    AlertReason, MonitorReport, PastStatus, UptimeReport, is_partly_observed, observed_words,
+use api_types::{
+    AlertReason, MonitorReport, PastStatus, Time, UptimeReport, is_partly_observed, observed_words,
 };
 use askama::Template;
 

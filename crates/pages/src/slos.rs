@@ -1,7 +1,7 @@
 //! The list of SLOs and the page of one SLO.
 
-use api_types::internal::{is_partly_observed, observed_words};
 use api_types::slos::{BurnAlert, SloExclusions, SloFigures, SloReport, SloStatus};
+use api_types::{is_partly_observed, observed_words};
 use askama::Template;
 use jiff::ToSpan as _;
 use jiff::civil::Date;

@@ -2,18 +2,16 @@
 
 use std::fmt;
 
-use api_types::Lenient;
 use api_types::deliveries::{ChannelState, DeliveryState};
 use api_types::incidents::{Incident, IncidentSeverity, MemberState, WitnessState};
-use api_types::internal::{StatusDetail, is_closed_without_recovery, recovered_at};
 use api_types::status::{RegionStatus, Status};
+use api_types::{Lenient, StatusDetail, is_closed_without_recovery, recovered_at};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::contract::ChangeClass;
 use model::credential::CredentialState;
-use model::internal::{region_name, verdict_name};
 use model::verdict::Verdict;
-use model::{Outcome, Reason, RegionState};
+use model::{Outcome, Reason, RegionState, region_name, verdict_name};
 use serde::Serialize;
 
 use crate::format::Text as _;

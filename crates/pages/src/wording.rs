@@ -1,7 +1,7 @@
 //! Rewords stored text for display. Other releases read that text, so it cannot change at its source.
 
-use api_types::internal::FailedProbe;
-use model::internal::{failure, without_codes, without_error_number};
+use api_types::FailedProbe;
+use model::{failure, without_codes, without_error_number};
 
 use crate::format::Text as _;
 

@@ -7,13 +7,16 @@ mod expiry;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use auth::internal::{Prediction, latest_prediction, predict_for_user, update_prediction};
-use auth::{Authorizer, Challenge, Discovered, Fault, Home, Net, Obtained, Refusal};
+use auth::{
+    Authorizer, Challenge, Discovered, Fault, Home, Net, Obtained, Prediction, Refusal,
+    latest_prediction, predict_for_user, update_prediction,
+};
 use dial::Dialer;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
-use mcp::internal::challenge_request as mcp_challenge_request;
-use mcp::{ClientInfo, Command, Findings, Plan, Sequence};
+use mcp::{
+    ClientInfo, Command, Findings, Plan, Sequence, challenge_request as mcp_challenge_request,
+};
 use model::report::{Auth, AuthState, Certificate, Connection, Credential};
 use model::{CheckId, EraPolicy, Failure, Phase, Reason, Step, TargetUrl};
 

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use dial::{Dialer, Progress};
-use mcp::internal::PlanOptions;
+use mcp::PlanOptions;
 use model::{Reason, Report};
 use tokio_util::sync::CancellationToken;
 

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use dial::{Dialer, Endpoint};
-use mcp::Findings;
-use mcp::internal::PlanOptions;
+use mcp::{Findings, PlanOptions};
 use model::report::{AddressReport, Difference, DifferenceKind as Kind};
 use model::{CheckId, Outcome, Report, Step};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::driver;
 use crate::job::Job;
 use crate::unauthenticated::{self, AuthRequirement};
-use crate::{redact, report};
+use crate::{driver, redact, report};
 
 /// Maximum number of addresses probed at once. It is low so that the probes do not distort each
 /// other's timings.

@@ -16,12 +16,10 @@ use http::header::{
     USER_AGENT,
 };
 use http::{HeaderMap, HeaderValue, Method};
-use mcp::internal::{Depth, PlanOptions, with_depth};
-use mcp::{ExchangeId, Head, Request, Sequence};
+use mcp::{Depth, ExchangeId, Head, PlanOptions, Request, Sequence, with_depth};
 use model::expect::WebOrigin;
-use model::internal::lacks_legacy_era;
-use model::internal::login::is_only_login;
-use model::{CheckId, Era, EraPolicy, MonitorSpec, Report, Severity};
+use model::login::is_only_login;
+use model::{CheckId, Era, EraPolicy, MonitorSpec, Report, Severity, lacks_legacy_era};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use url::Url;

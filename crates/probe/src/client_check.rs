@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use dial::Dialer;
-use mcp::internal::{Addition, Part, PlanOptions};
-use model::internal::lacks_legacy_era;
-use model::internal::login::is_only_login;
+use mcp::{Addition, Part, PlanOptions};
+use model::login::is_only_login;
 use model::{
     Application, CheckId, Class, Era, EraPolicy, MonitorDefinition, Profile, Reason, Report,
-    Severity, Step,
+    Severity, Step, lacks_legacy_era,
 };
 use tokio_util::sync::CancellationToken;
 

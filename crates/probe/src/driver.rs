@@ -4,27 +4,22 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use auth::Authorizer;
-use dial::internal::EgressProxy;
-use dial::{Dialer, Endpoint};
+use dial::{Dialer, EgressProxy, Endpoint};
 use http::header::USER_AGENT;
-use mcp::Sequence;
-use mcp::internal::{Depth, PlanOptions, with_depth};
+use mcp::{Depth, PlanOptions, Sequence, with_depth};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Access};
-use crate::addresses;
 use crate::clock::now;
 use crate::event_loop::EventLoop;
 use crate::h3::IS_BUILT as HAS_HTTP3;
-use crate::health;
-use crate::http3_probe;
 use crate::job::Job;
 use crate::link::Link;
 use crate::observer::Facts;
-use crate::redact;
 use crate::report::{self, NotStarted, Probed, Survey, Surveyed};
+use crate::{addresses, health, http3_probe, redact};
 
 /// Timeout for the second TLS handshake, which only tests session resumption.
 const RESUMPTION_TIMEOUT: Duration = Duration::from_secs(3);

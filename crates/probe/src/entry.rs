@@ -3,10 +3,8 @@
 use std::pin::Pin;
 use std::time::Instant;
 
-use dial::Dialer;
-use dial::internal::RebindingGuard;
-use model::internal::lacks_legacy_era;
-use model::{Era, EraPolicy};
+use dial::{Dialer, RebindingGuard};
+use model::{Era, EraPolicy, lacks_legacy_era};
 use tokio_util::sync::CancellationToken;
 
 use crate::browser::{BrowserCheck, BrowserSupport};
@@ -19,7 +17,7 @@ use crate::{Job, late_finding, login, other_era};
 /// Runs one probe with its `extras`. It never returns an error; failures are part of the report.
 ///
 /// When `cancel` fires, the probe closes its sessions on the server and ends early.
-pub async fn run(
+pub async fn run_with(
     dialer: &Dialer,
     job: Job,
     extras: &Extras,

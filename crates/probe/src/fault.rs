@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::io;
 
-use dial::internal::RENEGOTIATION_REFUSED;
+use dial::RENEGOTIATION_REFUSED;
 use model::Reason;
 
 /// A failure below the MCP layer: DNS, TCP, TLS or HTTP.

@@ -6,15 +6,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dial::internal::EgressProxy;
-use dial::{Alpn, Dialer, Endpoint};
+use dial::{Alpn, Dialer, EgressProxy, Endpoint};
 use http::header::{ACCEPT, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 use mcp::{ExchangeId, Head};
 use model::expect::HealthSpec;
-use model::internal::{Checked, PathBudget, check_body};
 use model::report::HealthReport;
-use model::{Phase, Reason, instance};
+use model::{Checked, PathBudget, Phase, Reason, check_body, instance};
 use serde_json::Value;
 use tokio::sync::mpsc;
 

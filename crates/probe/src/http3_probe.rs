@@ -4,8 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use dial::{Alpn, Dialer, Endpoint, Origin};
-use mcp::internal::PlanOptions;
-use mcp::{Findings, Plan};
+use mcp::{Findings, Plan, PlanOptions};
 use model::report::{Alternative, Http3Report};
 use model::{CheckId, Outcome, Step};
 use tokio_util::sync::CancellationToken;

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use auth::Authorizer;
-use auth::internal::LoginCheck;
+use auth::{Authorizer, LoginCheck};
 use dial::{Alpn, Origin, Proxy};
 use http::HeaderMap;
-use mcp::Plan;
-use mcp::internal::PlanOptions;
+use mcp::{Plan, PlanOptions};
 use model::expect::HealthSpec;
 
 use crate::network::Network;

@@ -1,6 +1,6 @@
 //! Adds a finding to a report that is already complete.
 
-use mcp::internal::Quota;
+use mcp::Quota;
 use model::report::CheckReport;
 use model::{CheckId, Outcome, Report, Severity};
 

@@ -52,36 +52,27 @@ mod timestamps;
 mod unauthenticated;
 mod widgets;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use auth::internal::{LoginCheck, LoginMemory};
-
-    pub use crate::address_check::{handshake_at, probe_at};
-    pub use crate::browser::{BrowserCheck, BrowserSupport};
-    pub use crate::client_check::{ClientCheck, ClientSupport, Rejection};
-    pub use crate::entry::run;
-    pub use crate::job::Extras;
-    pub use crate::late_finding::require_first_page;
-    pub use crate::login::{LoginWatch, WatchedLogin};
-    pub use crate::other_era::{
-        EraFailure, ListDifference, OtherEra, check_other_era, follow_up_era, may_be_modern_fault,
-    };
-    pub use crate::proxy_hint::ignored_proxy_variable;
-    pub use crate::report::{Readings, Surveyed};
-    pub use crate::results::CallResults;
-    pub use crate::summary::check_naming_clients;
-    pub use crate::template::{Template, TemplateError};
-    pub use crate::widgets::{WidgetCheck, WidgetUris, check_widgets};
-}
-
 pub use access::challenge;
+pub use address_check::{handshake_at, probe_at};
+pub use auth::{LoginCheck, LoginMemory};
+pub use browser::{BrowserCheck, BrowserSupport};
+pub use client_check::{ClientCheck, ClientSupport, Rejection};
 pub use contact::{Contact, ContactError};
+pub use entry::run_with;
 pub use h3::IS_BUILT as HAS_HTTP3;
-pub use job::Job;
+pub use job::{Extras, Job};
+pub use late_finding::require_first_page;
 pub use link::MAX_CONNECTIONS;
+pub use login::{LoginWatch, WatchedLogin};
 pub use network::{HostHeader, HostHeaderError, Network};
+pub use other_era::{
+    EraFailure, ListDifference, OtherEra, check_other_era, follow_up_era, may_be_modern_fault,
+};
+pub use proxy_hint::ignored_proxy_variable;
 pub use redact::has_credential;
 pub use released::{run, survey};
-pub use report::Survey;
-pub use summary::summary;
+pub use report::{Readings, Survey, Surveyed};
+pub use results::CallResults;
+pub use summary::{check_naming_clients, summary};
+pub use template::{Template, TemplateError};
+pub use widgets::{WidgetCheck, WidgetUris, check_widgets};

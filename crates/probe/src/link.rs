@@ -6,8 +6,9 @@ mod spread;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dial::internal::{Deviation, Fallback, Renegotiation};
-use dial::{Alpn, DialError, Dialer, Endpoint, Io, Origin, Progress};
+use dial::{
+    Alpn, Deviation, DialError, Dialer, Endpoint, Fallback, Io, Origin, Progress, Renegotiation,
+};
 use http::HeaderMap;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};

@@ -6,11 +6,10 @@ mod watch;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use auth::internal::{CheckedLogin, LoginCheck, LoginFailure};
+use auth::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
-use mcp::ToolCall;
-use mcp::internal::PlanOptions;
-use model::internal::login::{is_challenge, is_failure, is_only_login};
+use mcp::{PlanOptions, ToolCall};
+use model::login::{is_challenge, is_failure, is_only_login};
 use model::report::StepReport;
 use model::{CheckId, Class, Failure, Outcome, Reason, Report, Step};
 use tokio_util::sync::CancellationToken;

@@ -11,8 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
-use dial::internal::Renegotiation;
-use dial::{ByteShare, Io};
+use dial::{ByteShare, Io, Renegotiation};
 use model::Reason;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 

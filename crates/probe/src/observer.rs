@@ -3,9 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use dial::internal::AddressLog;
 use dial::tcp_info::TcpInfo;
-use dial::{DialError, Endpoint, Resolution, Session};
+use dial::{AddressLog, DialError, Endpoint, Resolution, Session};
 use http::{HeaderMap, HeaderName};
 use model::instance;
 use model::report::{

@@ -15,16 +15,13 @@ mod tool_lists;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use dial::Dialer;
-use dial::internal::RebindingGuard;
-use mcp::Plan;
-use mcp::internal::{Depth, PlanOptions};
+use dial::{Dialer, RebindingGuard};
+use mcp::{Depth, Plan, PlanOptions};
 use model::expect::Expect;
-use model::internal::login::is_only_login;
-use model::internal::{LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS};
+use model::login::is_only_login;
 use model::{
-    CheckId, Client, Era, EraPolicy, Failure, Outcome, Phase, Profile, Reason, Report, Severity,
-    Step,
+    CheckId, Client, Era, EraPolicy, Failure, LEGACY_ABSENT, LEGACY_UNKNOWN, LEGACY_WORKS, Outcome,
+    Phase, Profile, Reason, Report, Severity, Step,
 };
 use tokio_util::sync::CancellationToken;
 

@@ -1,6 +1,6 @@
 //! Notices that a failed probe has ignored the proxy of its environment.
 
-use dial::internal::ignored_proxy_variable as ignored_variable_for;
+use dial::ignored_proxy_variable as ignored_variable_for;
 use model::{Outcome, Phase, Report};
 
 /// Returns the proxy variable of this process that may explain why a direct probe could not connect.

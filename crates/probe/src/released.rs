@@ -1,11 +1,11 @@
-//! The released ways to run a probe, which convert the result of [`crate::internal::run`].
+//! The released ways to run a probe, which convert the result of [`run_with`].
 
 use dial::Dialer;
 use mcp::EraRecord;
 use model::Report;
 use tokio_util::sync::CancellationToken;
 
-use crate::internal::run as run_probe;
+use crate::entry::run_with;
 use crate::job::Extras;
 use crate::{Job, Survey};
 
@@ -25,7 +25,7 @@ pub async fn run(
 
 /// Runs one probe like [`run`], and also returns the tool list.
 pub async fn survey(dialer: &Dialer, job: Job, cancel: &CancellationToken) -> Survey {
-    run_probe(dialer, job, &Extras::default(), cancel)
+    run_with(dialer, job, &Extras::default(), cancel)
         .await
         .survey
 }

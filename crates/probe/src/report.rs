@@ -6,27 +6,24 @@ mod readings;
 use std::time::Duration;
 
 use auth::Refusal;
-use mcp::internal::{
-    RawResponse, idempotent_tools, sent_arguments, take_call_results, take_failing_response,
-    take_later_tools,
+use mcp::{
+    EraRecord, Findings, Listing, Plan, RawResponse, Sequence, idempotent_tools, sent_arguments,
+    take_call_results, take_failing_response, take_later_tools,
 };
-use mcp::{EraRecord, Findings, Listing, Plan, Sequence};
-use model::internal::response::{Captured, url_secrets};
 use model::report::{CheckReport, HealthReport, Http3Report, SCHEMA_VERSION};
+use model::response::{Captured, url_secrets};
 use model::{CheckId, Client, Outcome, Report, Severity, Step, instance, mask};
 
 use crate::access::{self, Access};
 use crate::addresses::Comparison;
 use crate::clock::now;
 use crate::health::Health;
-use crate::http3_probe;
 use crate::job::Job;
-use crate::late_finding;
 use crate::observer::Facts;
 use crate::redact::{self, Scrubber, Sent};
-use crate::response;
 use crate::results::CallResults;
 use crate::summary::summary;
+use crate::{http3_probe, late_finding, response};
 use certificates::check_certificates;
 pub use readings::Readings;
 

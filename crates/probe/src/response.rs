@@ -1,8 +1,8 @@
 //! Turns the response to a failed step into text without secrets.
 
-use mcp::internal::RawResponse;
-use model::internal::response::{self, Captured, MAX_BODY_BYTES, SHORTENED};
+use mcp::RawResponse;
 use model::mask;
+use model::response::{self, Captured, MAX_BODY_BYTES, SHORTENED};
 use url::Url;
 
 use crate::redact::Scrubber;

@@ -1,10 +1,12 @@
 //! Gives access to the results of a probe's calls, only without their secrets.
 
-use mcp::internal::CallResult;
+use mcp::CallResult;
 use model::expect::Assertion;
-use model::internal::response::url_secrets;
-use model::internal::{ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS, ResultPreview};
-use model::{CheckId, Report, Severity, TargetUrl, mask, text};
+use model::response::url_secrets;
+use model::{
+    CheckId, ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS, Report, ResultPreview, Severity,
+    TargetUrl, mask, text,
+};
 use serde_json::{Value, json};
 
 use crate::redact::{MIN_SECRET_LEN, Scrubber, Sent};

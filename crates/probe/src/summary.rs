@@ -1,9 +1,8 @@
 //! Describes a report in one line.
 
-use model::internal::failure as failure_phrase;
-use model::internal::login::is_only_login;
+use model::login::is_only_login;
 use model::report::CheckReport;
-use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step};
+use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step, failure as failure_phrase};
 
 /// The checks whose detail says which users are affected.
 const EXPLAINED: [CheckId; 6] = [

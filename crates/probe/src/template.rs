@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use auth::internal::LoginCheck;
+use auth::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
 use http::{HeaderMap, HeaderName};
-use mcp::internal::{ErrorRule, PlanOptions};
-use mcp::{ClientInfo, Plan, ToolCall};
+use mcp::{ClientInfo, ErrorRule, Plan, PlanOptions, ToolCall};
 use model::expect::HealthSpec;
-use model::internal::Usage;
 use model::monitor::{AddressFamily, HttpVersions, Timeout};
-use model::{Application, CheckId, MonitorDefinition, MonitorSpec, Severity};
+use model::{Application, CheckId, MonitorDefinition, MonitorSpec, Severity, Usage};
 
 use crate::browser::BrowserCheck;
 use crate::client_check::ClientCheck;

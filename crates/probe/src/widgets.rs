@@ -16,12 +16,10 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use dial::Dialer;
-use dial::internal::RebindingGuard;
-use mcp::internal::{Depth, PlanOptions, Read, WidgetNaming, WidgetResource, take_widgets};
-use model::Report;
-use model::internal::{Widget, WidgetReport, WidgetState};
+use dial::{Dialer, RebindingGuard};
+use mcp::{Depth, PlanOptions, Read, WidgetNaming, WidgetResource, take_widgets};
 use model::target::MAX_URL_BYTES;
+use model::{Report, Widget, WidgetReport, WidgetState};
 use tokio_util::sync::CancellationToken;
 
 use crate::job::Job;

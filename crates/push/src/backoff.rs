@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::internal::backoff as backoff_delay;
+use model::backoff as backoff_delay;
 
 /// Exponential backoff with jitter.
 #[derive(Debug, Default)]

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use dial::Origin;
-use dial::internal::EgressProxy;
+use dial::{EgressProxy, Origin};
 use fetch::{Answer, CachedConnection, Fetch, FetchError, fetch_over};
 use http::Method;
 use tokio_util::sync::CancellationToken;

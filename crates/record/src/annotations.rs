@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use api_types::Time;
 use api_types::incidents::{Incident, MemberState};
-use assessment::internal::Concern;
+use assessment::Concern;
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use api_types::Time;
-use api_types::internal::{Availability, Outage as Reported, observed_percent};
+use api_types::{Availability, Outage as Reported, Time, observed_percent};
 use verdict::Ms;
 
 use crate::{Service, Share, Span, Timeline};

@@ -17,7 +17,7 @@ mod tests;
 mod timeline;
 
 pub use annotations::{Annotations, Correction, failing_periods};
-pub use assessment::internal::Service;
+pub use assessment::Service;
 pub use clock_steps::ClockSteps;
 pub use figures::{Outage, Totals};
 pub use gaps::{Gaps, Progress};

@@ -1,7 +1,6 @@
 //! Corrects a log where a refusal means more than that the monitor cannot see its target.
 
-use verdict::Ms;
-use verdict::internal::AccessHistory;
+use verdict::{AccessHistory, Ms};
 
 use crate::Service;
 use crate::log::Entry;

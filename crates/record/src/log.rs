@@ -9,11 +9,10 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use assessment::internal::{Assessment, Cause, Closure};
+use assessment::{Assessment, Cause, Closure};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::{AccessHistory, Explanations, is_past_outage};
-use verdict::{Ms, Transition};
+use verdict::{AccessHistory, Explanations, Ms, Transition, is_past_outage};
 
 use crate::{Service, Share};
 pub use days::{Day, DayNumber};

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use model::verdict::Verdict;
-use verdict::Ms;
-use verdict::internal::AccessHistory;
+use verdict::{AccessHistory, Ms};
 
 use crate::log::{Counted, Entry, Fault};
 use crate::{Annotations, Gaps, Log, Service, Share, lockouts};

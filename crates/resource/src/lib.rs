@@ -16,32 +16,28 @@ mod spec;
 mod status_page;
 mod time_zone;
 
+pub use channel::email::options::{MailOptions, OAuthClient};
+pub use channel::google_chat::GoogleChatSpec;
+pub use channel::telegram::telegram_chat;
 pub use channel::{
-    AlertmanagerSpec, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec,
-    SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
+    AlertmanagerSpec, Channel, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec,
+    PagerDutySpec, Service, SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
 };
-pub use file::{Definition, parse_definitions, parse_files};
+pub use file::{
+    Definition, FullDefinition, KEEP_MONITORS, parse_definitions, parse_files, parse_for_apply,
+    parse_with_options,
+};
 pub use incident::{IncidentKind, IncidentSeverity};
 pub use model::monitor::{FieldError, Secret};
+pub use options::page::{ComponentOptions, Logo};
+pub use options::{OptionSet, Options, take_options};
 pub use plan::{Action, Batch, Context, Effect, Owner, Put, Reason, Rejection};
 pub use route::{Escalation, Repeat, RouteEvent, RouteMatch, RouteSpec};
 pub use set::{Resource, ResourceSet};
 pub use slo::{SloSpec, SloWindow};
 pub use spec::{Kind, Spec};
 pub use status_page::{ComponentSpec, StatusPageSpec};
-
-/// Items that only other Parallax crates use. They can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::channel::email::options::{MailOptions, OAuthClient};
-    pub use crate::channel::google_chat::GoogleChatSpec;
-    pub use crate::channel::telegram::telegram_chat;
-    pub use crate::channel::{Channel, Service};
-    pub use crate::file::{FullDefinition, KEEP_MONITORS, parse_for_apply, parse_with_options};
-    pub use crate::options::page::{ComponentOptions, Logo};
-    pub use crate::options::{OptionSet, Options, take_options};
-    pub use crate::time_zone::time_zone;
-}
+pub use time_zone::time_zone;
 
 #[cfg(test)]
 mod tests;

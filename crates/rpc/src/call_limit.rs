@@ -1,8 +1,8 @@
 //! Carries the limit that kept a probe from completing a call.
 
-use model::internal::CallLimit;
+use model::CallLimit;
 
-use crate::internal::v1;
+use crate::v1;
 
 /// Writes the limit into an outcome record.
 pub fn attach_call_limit(record: &mut v1::ProbeOutcome, limit: Option<CallLimit>) {

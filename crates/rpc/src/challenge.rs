@@ -1,6 +1,6 @@
 //! Reads whether a firewall has asked for a browser, or has blocked the agent.
 
-use crate::internal::v1;
+use crate::v1;
 
 /// Releases up to 0.10.0 write only this phrase in the detail's text.
 const RELEASED_MARK: &str = "sent a browser challenge";

@@ -3,9 +3,7 @@
 
 use std::sync::LazyLock;
 
-use model::Outcome;
-
-use crate::internal::recode;
+pub use crate::outcome::{outcome_from, outcome_into, reason_of};
 use crate::v1;
 
 /// An invalid field in a received message.
@@ -68,21 +66,6 @@ enum_conversions! {
     model::Reason => Reason, reason, reason_from, "reason";
     model::Step => Step, step, step_from, "step";
     model::Phase => Phase, phase, phase_from, "phase";
-}
-
-/// Writes `outcome` into the outcome fields of `record`.
-pub fn outcome_into(outcome: &Outcome, record: &mut v1::ProbeOutcome) {
-    let mut grown = recode(record);
-    crate::outcome::outcome_into(outcome, &mut grown);
-    *record = recode(&grown);
-}
-
-/// Reads the outcome from `record`.
-///
-/// # Errors
-/// Fails if a field is missing, unknown or inconsistent with the kind of outcome.
-pub fn outcome_from(record: &v1::ProbeOutcome) -> Result<Outcome, ConvertError> {
-    crate::outcome::outcome_from(&recode(record))
 }
 
 /// Validates an ID from untrusted input.

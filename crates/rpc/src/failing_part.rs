@@ -2,7 +2,7 @@
 
 use model::{CheckId, Client, Era, Outcome, Report, Step, TargetUrl};
 
-use crate::internal::v1;
+use crate::v1;
 
 /// The longest DNS name, with a port.
 const MAX_HOST_BYTES: usize = 259;

@@ -18,58 +18,22 @@ mod result_check;
 mod watched_fault;
 mod window_parts;
 
-pub use response::mask_secrets;
+pub use call_limit::{attach_call_limit, call_limit_of};
+pub use challenge::is_browser_challenge;
+pub use failing_part::{attach_failing_part, issuer_host, working_era};
+pub use lifetime::{attach_lifetime, lifetime_of};
+pub use probe_spec::{decode_probe, encode_probe, unknown_options};
+pub use quota::states_quota;
+pub use response::{
+    attach_response, failure_key, finding_of, mask_secrets, response_of, without_response,
+};
+pub use result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
+pub use watched_fault::{MAX_WATCHED_FAULTS, WatchedFault};
+pub use window_parts::{MAX_WINDOW_PARTS, combine_windows};
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::call_limit::{attach_call_limit, call_limit_of};
-    pub use crate::challenge::is_browser_challenge;
-    pub use crate::failing_part::{attach_failing_part, issuer_host, working_era};
-    pub use crate::lifetime::{attach_lifetime, lifetime_of};
-    pub use crate::probe_spec::{decode_probe, encode_probe, unknown_options};
-    pub use crate::quota::states_quota;
-    pub use crate::response::{
-        attach_response, failure_key, finding_of, response_of, without_response,
-    };
-    pub use crate::result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
-    pub use crate::watched_fault::{MAX_WATCHED_FAULTS, WatchedFault};
-    pub use crate::window_parts::{MAX_WINDOW_PARTS, combine_windows};
-
-    /// The gRPC metadata key under which an agent reports the `host:port` that it has dialled for a
-    /// watch stream. Releases up to 0.9.0 do not send it.
-    pub const DIALLED_METADATA: &str = "parallax-dialled";
-
-    /// [`crate::convert`], for the messages in [`v1`].
-    pub mod convert {
-        pub use crate::convert::{
-            ConvertError, id_from, phase, phase_from, reason, reason_from, step, step_from,
-        };
-        pub use crate::outcome::{outcome_from, outcome_into, reason_of};
-    }
-
-    /// Converts between the released and the grown type of one message, which share an encoding.
-    #[must_use]
-    pub fn recode<T: prost::Message + Default>(message: &impl prost::Message) -> T {
-        T::decode(&*message.encode_to_vec()).unwrap_or_default()
-    }
-
-    /// [`crate::v1`], with the fields that its messages have gained since their release.
-    #[allow(
-        missing_docs,
-        unreachable_pub,
-        unused_qualifications,
-        clippy::all,
-        clippy::too_many_lines,
-        clippy::use_self,
-        clippy::wildcard_enum_match_arm,
-        reason = "generated code; it is documented in proto/"
-    )]
-    pub mod v1 {
-        pub use crate::v1::*;
-        include!(concat!(env!("OUT_DIR"), "/grown/parallax.v1.rs"));
-    }
-}
+/// The gRPC metadata key under which an agent reports the `host:port` that it has dialled for a
+/// watch stream. Releases up to 0.9.0 do not send it.
+pub const DIALLED_METADATA: &str = "parallax-dialled";
 
 /// Types generated from `proto/parallax/v1`.
 #[allow(

@@ -1,8 +1,8 @@
 //! Carries the lifetime of a certificate.
 
-use model::internal::certificate_lifetime;
+use model::certificate_lifetime;
 
-use crate::internal::v1;
+use crate::v1;
 
 /// Releases up to 0.4.0 write and read the lifetime only in the field `credential`, after this text.
 const KEY: &str = "certificate_lifetime=";

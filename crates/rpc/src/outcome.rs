@@ -3,7 +3,7 @@
 use model::{Class, Failure, Outcome, Reason};
 
 use crate::convert::{ConvertError, phase, phase_from, reason, reason_from, step, step_from};
-use crate::internal::v1;
+use crate::v1;
 
 /// Writes `outcome` into the outcome fields of `record`.
 pub fn outcome_into(outcome: &Outcome, record: &mut v1::ProbeOutcome) {

@@ -1,12 +1,13 @@
 //! Converts between a monitor's definition and the message that describes its probe.
 
-use model::internal::agent_capabilities;
 use model::monitor::{CallSpec, Secret, Timeout};
-use model::{MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl};
+use model::{
+    MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl, agent_capabilities,
+};
 use serde_json::Value;
 
 use crate::convert::ConvertError;
-use crate::internal::v1;
+use crate::v1;
 
 /// The longest timeouts that an agent accepts, in milliseconds.
 const MAX_STEP_MS: u32 = 60_000;

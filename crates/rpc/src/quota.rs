@@ -1,6 +1,6 @@
 //! Reads whether a rate limit applies only to the agent that met it.
 
-use crate::internal::v1;
+use crate::v1;
 
 /// Releases up to 0.4.0 write and read only this phrase in the detail's text.
 const RELEASED_MARK: &str = "(this client's quota)";
@@ -15,7 +15,7 @@ pub fn states_quota(record: &v1::ProbeOutcome) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use model::internal::QUOTA_MARK;
+    use model::QUOTA_MARK;
 
     use super::*;
 

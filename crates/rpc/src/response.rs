@@ -3,10 +3,10 @@
 //! The generated types cannot gain a field, so the response is JSON in `OutcomeDetail.edge`, which
 //! no release has used for anything else.
 
-use model::internal::response::{self, Captured};
 use model::mask;
+use model::response::{self, Captured};
 
-use crate::internal::v1;
+use crate::v1;
 
 /// Maximum size of a response as JSON. The rest of a record fits into the other half of its limit.
 const MAX_JSON_BYTES: usize = crate::limits::MAX_RECORD_BYTES / 2;

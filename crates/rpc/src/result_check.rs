@@ -1,10 +1,9 @@
 //! Carries the errors in tool results in an outcome record.
 
-use model::internal::{ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS};
-use model::{mask, text};
+use model::{ErrorResult, MAX_ERROR_RESULTS, MAX_QUOTE_CHARS, mask, text};
 
-use crate::internal::v1;
 use crate::limits::{MAX_NAME_BYTES, MAX_TEXT_BYTES};
+use crate::v1;
 
 /// What a success counts as for a decision that depends on a result that was not checked.
 pub const NOT_CHECKED: model::Outcome = model::Outcome::Inconclusive {

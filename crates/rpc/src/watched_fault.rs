@@ -2,8 +2,8 @@
 
 use model::{Failure, text};
 
-use crate::internal::{convert, v1};
 use crate::limits::MAX_NAME_BYTES;
+use crate::{convert, v1};
 
 /// Maximum number of such faults in one record.
 pub const MAX_WATCHED_FAULTS: usize = 8;

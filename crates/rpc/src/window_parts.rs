@@ -1,7 +1,7 @@
 //! Combines a monitor's latency windows into one record, because each record has a fixed cost in the
 //! spool, on the wire and in the store.
 
-use crate::internal::v1;
+use crate::v1;
 
 /// Maximum number of parts in one window. A full part takes about 200 bytes, so the record stays
 /// below [`crate::limits::MAX_RECORD_BYTES`].

@@ -27,12 +27,7 @@ pub mod upgrade;
 
 pub use assign::{Candidate, Pool, assign};
 pub use budget::Budget;
+pub use gate_slots::{is_extra, mark, regular_interval};
 pub use hold::{Held, Holds};
 pub use load::{Demand, thin};
 pub use timetable::{Due, MAX_ABSENT, Missed, MissedReason, Timetable};
-
-/// Items for other Parallax crates. They can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::gate_slots::{is_extra, mark, regular_interval};
-}

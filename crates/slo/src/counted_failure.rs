@@ -24,7 +24,7 @@ pub struct CountedFailure {
 }
 
 impl CountedFailure {
-    /// Describes a probe that [`count`](crate::internal::count) has counted as failed.
+    /// Describes a probe that [`count`](crate::count) has counted as failed.
     #[must_use]
     pub fn new(probe: &Probe, timing: Timing) -> Self {
         Self {

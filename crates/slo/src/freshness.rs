@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use assessment::internal::is_counted;
+use assessment::is_counted;
 use model::verdict::Verdict;
 
 use crate::{Counts, Level, Series};

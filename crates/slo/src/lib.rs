@@ -22,22 +22,16 @@ mod series;
 
 pub use alert::{burn_rates, firing};
 pub use budget::Objective;
+pub use counted_failure::CountedFailure;
 pub use counts::{Counts, Witness};
-pub use probe::{Criteria, Period, Probe, is_in_scope};
+pub use freshness::{Staleness, is_countable, staleness};
+pub use pager::{Alerts, Burn, Evaluation};
+pub use past::{Past, Terms};
+pub use probe::{Criteria, Grade, Period, Probe, Timing, count, estimate, is_in_scope, mark_paged};
+pub use recount::{Buckets, Recount};
+pub use recovery::{Recovery, Sample};
 pub use report::{InvalidMonth, Month, to_csv};
 pub use series::{BucketKey, Level, Series};
-
-/// Items for other Parallax crates. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::counted_failure::CountedFailure;
-    pub use crate::freshness::{Staleness, is_countable, staleness};
-    pub use crate::pager::{Alerts, Burn, Evaluation};
-    pub use crate::past::{Past, Terms};
-    pub use crate::probe::{Grade, Timing, count, estimate, mark_paged};
-    pub use crate::recount::{Buckets, Recount};
-    pub use crate::recovery::{Recovery, Sample};
-}
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;

@@ -1,6 +1,6 @@
 //! Decides whether a probe is good, bad or excluded.
 
-use assessment::internal::is_own_error;
+use assessment::is_own_error;
 use model::{Class, Outcome};
 use serde::{Deserialize, Serialize};
 

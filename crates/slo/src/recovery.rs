@@ -25,7 +25,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Creates the sample of a probe to which [`count`](crate::internal::count) gave `grade`.
+    /// Creates the sample of a probe to which [`count`](crate::count) gave `grade`.
     #[must_use]
     pub fn new(probe: &Probe, timing: Timing, grade: Grade) -> Self {
         Self {

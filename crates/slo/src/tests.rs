@@ -425,20 +425,20 @@ fn three_days_are_a_ninth_of_february() {
 }
 
 /// Counts a failure that occupies three slots, next to 10 failures of other probes.
-fn series_with_long_failure() -> (Series, internal::CountedFailure) {
+fn series_with_long_failure() -> (Series, CountedFailure) {
     let mut failed = probe(Some(Reason::TcpRefused));
     failed.duration_us = 25_000_000;
-    let timing = internal::Timing {
+    let timing = Timing {
         at: MARCH,
         received_at: MARCH + 25,
         interval: 10,
     };
 
     let mut added = counts(10);
-    internal::count(Criteria::default(), "docs", &failed, timing, &mut added);
+    count(Criteria::default(), "docs", &failed, timing, &mut added);
     let mut series = Series::default();
     series.add(MARCH, &added);
-    (series, internal::CountedFailure::new(&failed, timing))
+    (series, CountedFailure::new(&failed, timing))
 }
 
 #[test]

@@ -10,8 +10,6 @@ mod feed;
 mod fingerprint;
 mod history;
 mod html;
-#[doc(hidden)]
-pub mod internal;
 mod page;
 mod projection;
 mod statuspage;
@@ -20,12 +18,16 @@ mod wording;
 
 pub use askama::Error;
 pub use badge::{badge, icon};
-pub use feed::feed;
-pub use history::{Day, uptime};
-pub use html::{SCRIPT, STYLESHEET, html};
+pub use extras::{Cancellation, Extras};
+pub use feed::{feed, feed_with};
+pub use fingerprint::fingerprint;
+pub use history::{Day, observed, uptime};
+pub use html::{SCRIPT, STYLESHEET, html, html_with};
 pub use page::{Component, Incident, Maintenance, Page, Region, State, Update, UpdateKind};
-pub use statuspage::{status_json, summary_json};
+pub use projection::*;
+pub use statuspage::{status_json, summary_json, summary_json_with};
 pub use text::{Text, slugs};
+pub use wording::ACKNOWLEDGED;
 
 #[cfg(test)]
 mod tests;

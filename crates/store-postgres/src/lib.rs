@@ -44,14 +44,8 @@ pub use error::OpenError;
 pub use import::Import;
 pub use leases::{ClusterView, Incarnation, LEADER_LEASE, Lease, Renewal, Replica};
 pub use postgres_store::{Options, PostgresStore};
-pub use schema::{Migration, migrate};
-
-/// Items that only other Parallax crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::rotation::rotate_key;
-    pub use crate::schema::{allow_window_parts, allows_window_parts, migrate_and_repair};
-}
+pub use rotation::rotate_key;
+pub use schema::{Migration, allow_window_parts, allows_window_parts, migrate, migrate_and_repair};
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,6 @@
 //! Monitors, whose specs are stored as encrypted JSON.
 
-use model::internal::{MAX_STORED_DEPTH, json_depth};
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{MAX_STORED_DEPTH, Monitor, MonitorId, MonitorSpec, json_depth};
 use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 use tokio_postgres::Row;
 use vault::Keyring;

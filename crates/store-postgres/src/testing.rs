@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use ports::internal::free_address;
+use ports::free_address;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of polls after which waiting for the server fails.

@@ -13,7 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio_postgres_rustls::MakeRustlsConnect;
-use x509::internal::{
+use x509::{
     Chain, Client, Sent, Trusted, certified_key, verify as verify_chain, verify_tls12_signature,
     verify_tls13_signature,
 };

@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, WriteBatch};
-use store::internal::SESSIONS;
-use store::{Collection, Kind, Snapshot, StoreError};
+use store::{Collection, Kind, SESSIONS, Snapshot, StoreError};
 use vault::{Key, Keyring};
 
 use crate::control::{counter, family, key_id, scan_prefix, write_batch};

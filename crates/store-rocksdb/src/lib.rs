@@ -36,16 +36,10 @@ mod upgrade;
 mod write_retry;
 mod writer;
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::damage::DamagedLog;
-    pub use crate::open::overwrite_format;
-    pub use crate::upgrade::{CHECKPOINT_DAYS, Downgraded, Upgrade, downgrade, expire_checkpoint};
-}
-
 pub use backup::{restored, restoring, vouches};
+pub use damage::DamagedLog;
 pub use export::Export;
-pub use open::{Durability, OpenError, Options};
+pub use open::{Durability, OpenError, Options, overwrite_format};
 pub use sealing::rotate_key;
 pub use store::RocksStore;
+pub use upgrade::{CHECKPOINT_DAYS, Downgraded, Upgrade, downgrade, expire_checkpoint};

@@ -2,8 +2,7 @@
 //! may be added, but never removed or changed.
 
 use delivery::{Applied, Span};
-use model::internal::{MAX_STORED_DEPTH, json_depth};
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{MAX_STORED_DEPTH, Monitor, MonitorId, MonitorSpec, json_depth};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use store::{EvidenceKey, Kept, Provenance, StoreError};

@@ -37,9 +37,5 @@ pub use store::Store;
 pub use transaction::{CommitOutcome, CursorAdvance, EntryValue, Transaction};
 pub use transitions::{MAX_TRANSITIONS, NewTransition, Transitions};
 
-/// Internal to Parallax. These items can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    /// The sessions of the web UI, by the hash of their token. A restore deletes them.
-    pub const SESSIONS: crate::Collection = crate::Collection::named("web-sessions");
-}
+/// The sessions of the web UI, by the hash of their token. A restore deletes them.
+pub const SESSIONS: Collection = Collection::named("web-sessions");

@@ -18,16 +18,12 @@ mod text_format;
 mod linux;
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
+
 #[cfg(target_os = "linux")]
 use linux as os;
 #[cfg(not(target_os = "linux"))]
 use portable as os;
-
-/// Items that only other Parallax crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::text_format::{display_seconds, label_value, seconds};
-}
+pub use text_format::{display_seconds, label_value, seconds};
 
 /// Static builds would otherwise use musl's allocator, whose single lock all threads contend for.
 #[cfg(target_env = "musl")]

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ports::internal::free_address as reserve_address;
+use ports::free_address as reserve_address;
 
 /// Returns an unused loopback address. Neither the kernel nor another test process allocates it, so
 /// a server can bind it later or restart on it.

@@ -24,12 +24,8 @@ use linux as os;
 #[cfg(not(target_os = "linux"))]
 use portable as os;
 
-/// Items that only other Parallax crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    /// Whether this system can run traceroutes.
-    pub const IS_SUPPORTED: bool = cfg!(target_os = "linux");
-}
-
 pub use run::{TraceError, run};
 pub use tracer::{Asks, Next, PATIENCE, Packet, Reply, TIME, Tracer};
+
+/// Whether this system can run traceroutes.
+pub const IS_SUPPORTED: bool = cfg!(target_os = "linux");

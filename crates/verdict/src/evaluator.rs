@@ -77,10 +77,6 @@ pub use crate::stages::reports::region::RegionView;
 pub use crate::stages::rules::flap::Flap;
 pub use crate::types::{Ask, Call, Policy, SPAN, Seen, Suspicion};
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `CurrentVerdict`")]
-pub type Standing = CurrentVerdict;
-
 /// Computes the verdict of one monitor from its agents' probe results.
 #[derive(Debug)]
 pub struct Evaluator {

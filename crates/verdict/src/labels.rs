@@ -1,7 +1,6 @@
 //! Rules, causes and scopes. Transitions store them as text, which this module formats and parses.
 
-use model::internal::login;
-use model::{CheckId, Class, Era, Reason};
+use model::{CheckId, Class, Era, Reason, login};
 
 use crate::Evidence;
 

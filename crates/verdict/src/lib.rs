@@ -79,83 +79,60 @@ pub mod twin;
 mod types;
 pub mod witness;
 
+pub use access::AccessHistory;
+pub use address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath};
+pub use evaluator::addresses::{
+    AddressReport, addresses, addresses_with_unreached, probed_paths, require_public_ipv4,
+};
+pub use evaluator::baselines::Baselines;
+pub use evaluator::changes::{
+    handle_probe_edit, has_era_fault, ignore_slowness, set_unjudged_steps, tool_with_wrong_results,
+};
+pub use evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
+pub use evaluator::findings::{
+    finding_list, network_findings, rollout, stop_address_checks, usual_round_trips,
+};
+pub use evaluator::overdue::{
+    has_lost_route, overdue_evidence, unserved_since, was_never_allowed, was_never_supported,
+};
+pub use evaluator::probe_result::{
+    ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
+};
+pub use evaluator::recheck::{begin_recheck, confirm_warning, poll_complete_probe};
+pub use evaluator::recovery::{is_recovering, may_have_relapsed};
+pub use evaluator::slowness::{
+    UsualLatency, accept_slowdown, handle_other_work, slow_probes, usual_latencies,
+};
 pub use evaluator::{Ask, Call, Evaluator, Policy, RegionView, Seen, Suspicion};
-#[doc(hidden)]
-#[deprecated(note = "renamed to `Agreement`")]
-pub use mesh::Stance;
+pub use excuse::{
+    Canaries, ClockFacts, Durations, Examination, Excuse, HostFacts, PreviousRoute, clocks_agree,
+    removes_vote,
+};
+pub use finding::{EVERYWHERE, Finding, FindingList, Symptom};
+pub use labels::{
+    CERTIFICATE_SCOPE, CONTRACT_SCOPE, Harm, RuleId, VerdictCause, is_path_finding, is_refusal,
+    lacks_quorum,
+};
+pub use mesh::self_test::examine;
+pub use mesh::silence::restore_agent;
 pub use mesh::{AgentChange, Agreement, Attested, Mesh, SelfTest};
+pub use pause::{PAUSED_EXPLANATION, pause};
+pub use rollout::Rollout;
 pub use rule::Rule;
+pub use stages::confirmations::quota::StatedQuota;
+pub use stages::evidence::{MAX_ROLLOUT_DURATION, Timing, fails_noticed_check};
+pub use stages::rules::era::{EraCheck, EraFinding, EraReport};
+pub use stages::view::ISSUER_TOLERANCE;
+pub use stages::witnesses::DEPARTURE_TIMEOUT;
+pub use stages::witnesses::singled_out::singled_out_after;
+pub use transition::address_split::AddressSplit;
+pub use transition::episode_times::{EpisodeAges, Recovery, recorded_first_failure};
+pub use transition::explanation::{Weakness, sentence_without_error};
+pub use transition::explanation_list::{Explanations, add_ages, remove_private, take_ages};
+pub use transition::lateness::{is_past_outage, past_outage};
 pub use transition::{Evidence, Group, Transition};
+pub use witness::fault_place::{Area, Sides, Site, current_place, transition_place};
 pub use witness::{Panel, Place, Witness};
-
-/// Items for other Parallax crates. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::access::AccessHistory;
-    pub use crate::address::{
-        AddressState, AddressView, Attempt, AttemptKind, DnsFacts, ProbedPath,
-    };
-    pub use crate::evaluator::addresses::{
-        AddressReport, addresses, addresses_with_unreached, probed_paths, require_public_ipv4,
-    };
-    pub use crate::evaluator::baselines::Baselines;
-    pub use crate::evaluator::changes::{
-        handle_probe_edit, has_era_fault, ignore_slowness, set_unjudged_steps,
-        tool_with_wrong_results,
-    };
-    pub use crate::evaluator::deploy::{MAX_DEPLOY_DURATION, handle_deploy};
-    pub use crate::evaluator::findings::{
-        finding_list, network_findings, rollout, stop_address_checks, usual_round_trips,
-    };
-    pub use crate::evaluator::overdue::{
-        has_lost_route, overdue_evidence, unserved_since, was_never_allowed, was_never_supported,
-    };
-    pub use crate::evaluator::probe_result::{
-        ProbeResult, SelfTestResult, handle_result, handle_self_test, handle_slow_probe,
-    };
-    pub use crate::evaluator::recheck::{begin_recheck, confirm_warning, poll_complete_probe};
-    pub use crate::evaluator::recovery::{is_recovering, may_have_relapsed};
-    pub use crate::evaluator::slowness::{
-        UsualLatency, accept_slowdown, handle_other_work, slow_probes, usual_latencies,
-    };
-    pub use crate::excuse::{
-        Canaries, ClockFacts, Durations, Examination, Excuse, HostFacts, PreviousRoute,
-        clocks_agree, removes_vote,
-    };
-    pub use crate::finding::{EVERYWHERE, Finding, FindingList, Symptom};
-    pub use crate::labels::{
-        CERTIFICATE_SCOPE, CONTRACT_SCOPE, Harm, RuleId, VerdictCause, is_path_finding, is_refusal,
-        lacks_quorum,
-    };
-    pub use crate::mesh::self_test::examine;
-    pub use crate::mesh::silence::restore_agent;
-    pub use crate::pause::{PAUSED_EXPLANATION, pause};
-    pub use crate::rollout::Rollout;
-    pub use crate::stages::confirmations::quota::StatedQuota;
-    pub use crate::stages::evidence::{MAX_ROLLOUT_DURATION, Timing, fails_noticed_check};
-    pub use crate::stages::rules::era::{EraCheck, EraFinding, EraReport};
-    pub use crate::stages::view::ISSUER_TOLERANCE;
-    pub use crate::stages::witnesses::DEPARTURE_TIMEOUT;
-    pub use crate::stages::witnesses::singled_out::singled_out_after;
-    pub use crate::transition::address_split::AddressSplit;
-    pub use crate::transition::episode_times::{EpisodeAges, Recovery, recorded_first_failure};
-    pub use crate::transition::explanation::{Weakness, sentence_without_error};
-    pub use crate::transition::explanation_list::{
-        Explanations, add_ages, remove_private, take_ages,
-    };
-    pub use crate::transition::lateness::{is_past_outage, past_outage};
-    pub use crate::witness::fault_place::{Area, Sides, Site, current_place, transition_place};
-}
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `Evaluator`")]
-pub type Judge = Evaluator;
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `evaluator`")]
-pub mod judge {
-    pub use crate::evaluator::{Evaluator as Judge, *};
-}
 
 /// A duration in milliseconds, or a time in milliseconds on the caller's monotonic clock.
 pub type Ms = u64;

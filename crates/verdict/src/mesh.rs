@@ -30,9 +30,6 @@ mod strain;
 
 pub use digest::Digest;
 pub use minority::Agreement;
-#[doc(hidden)]
-#[deprecated(note = "renamed to `Agreement`")]
-pub use minority::Agreement as Stance;
 
 /// An agent is silent after three missed heartbeats of 15 s, plus 2 s for delivery.
 const SILENCE_TIMEOUT: Ms = 47_000;

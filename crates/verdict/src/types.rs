@@ -2,9 +2,8 @@
 
 use std::collections::VecDeque;
 
-use model::internal::CallLimit;
 use model::report::ServerInfo;
-use model::{Outcome, Step};
+use model::{CallLimit, Outcome, Step};
 
 use crate::labels::Scope;
 use crate::{Ms, Rule};

@@ -23,20 +23,14 @@ mod record;
 mod rollup;
 mod uptime;
 
-pub use buckets::Buckets;
+pub use buckets::{Buckets, fine_bounds_us, fine_rows};
 pub use distribution::{Distribution, MalformedDistribution, QUANTILE_ERROR};
 pub use fold::{Fold, MalformedWindow, Samples};
 pub use level::{Level, cover};
 pub use native::Native;
 pub use record::{Closed, Latencies, Recorder, Series};
 pub use rollup::{Counted, MissedReason, Rollup};
-
-/// Items for other Parallax crates. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::buckets::{fine_bounds_us, fine_rows};
-    pub use crate::uptime::uptime;
-}
+pub use uptime::uptime;
 
 use std::time::Duration;
 

@@ -19,15 +19,11 @@ mod sent;
 mod trusted;
 mod verify;
 
-/// Items that only other Parallax crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::algorithms::Unsupported;
-    pub use crate::keys::{certified_key, verify_tls12_signature, verify_tls13_signature};
-    pub use crate::names::{Client, common_names, verify_host};
-    pub use crate::rejection::{Rejection, RejectionKind};
-    pub use crate::remarks::Remarks;
-    pub use crate::sent::Sent;
-    pub use crate::trusted::Trusted;
-    pub use crate::verify::{Chain, Verified, verify};
-}
+pub use algorithms::Unsupported;
+pub use keys::{certified_key, verify_tls12_signature, verify_tls13_signature};
+pub use names::{Client, common_names, verify_host};
+pub use rejection::{Rejection, RejectionKind};
+pub use remarks::Remarks;
+pub use sent::Sent;
+pub use trusted::Trusted;
+pub use verify::{Chain, Verified, verify};

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use dial::{AddressPolicy, Dialer, DialerOptions};
-use model::internal::Usage;
-use model::{Outcome, Reason, Report};
-use probe::internal::{Extras, LoginCheck, LoginMemory, Template};
+use model::{Outcome, Reason, Report, Usage};
+use probe::{Extras, LoginCheck, LoginMemory, Template};
 use serde_json::{Value, json};
 use testbed::oauth::{Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
@@ -66,7 +65,7 @@ impl Prober {
             login: Some(login),
             ..Extras::default()
         };
-        probe::internal::run(&self.0, job, &extras, &CancellationToken::new())
+        probe::run_with(&self.0, job, &extras, &CancellationToken::new())
             .await
             .survey
             .report

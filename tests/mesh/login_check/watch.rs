@@ -1,8 +1,7 @@
 //! The check that a monitor without a credential has by default.
 
-use model::internal::Usage;
-use model::{Outcome, Reason, Step};
-use probe::internal::{Template, WatchedLogin};
+use model::{Outcome, Reason, Step, Usage};
+use probe::{Template, WatchedLogin};
 use serde_json::json;
 use support::mesh::{Agent, Coordinator};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +26,7 @@ impl Prober {
         watch.check.settings = fastrand::u64(..);
 
         let cancel = CancellationToken::new();
-        let surveyed = probe::internal::run(self.dialer(), job, &extras, &cancel).await;
+        let surveyed = probe::run_with(self.dialer(), job, &extras, &cancel).await;
         (surveyed.survey.report.outcome, surveyed.readings.login)
     }
 }

@@ -1,6 +1,6 @@
 //! Traceroutes on request, for findings and of the usual routes.
 
-use rpc::internal::v1;
+use rpc::v1;
 use serde_json::{Value, json};
 use support::http_client::send;
 use support::member::Member;
@@ -60,7 +60,7 @@ async fn tracing_again_needs_the_write_scope_and_is_limited_and_audited() {
 async fn answer_traces(member: &Member) {
     use rpc::v1::{TraceResult, WatchRequest, watch_request, watch_response};
     let (requests, mut responses) = member
-        .connect_with(rpc::v1::WatchHello {
+        .connect_with(v1::WatchHello {
             traces: true,
             ..Default::default()
         })
@@ -84,6 +84,7 @@ async fn answer_traces(member: &Member) {
                 "hops": Vec::from_iter(hops), "elapsed_us": 1,
             });
             let message = Some(watch_request::Message::Trace(TraceResult {
+                names: Vec::new(),
                 trace_id: request.trace_id,
                 trace_json: trace.to_string().into(),
                 problem: String::new(),

@@ -1,7 +1,7 @@
 //! Network findings, from the agents' results to every place that shows them.
 
 use model::MonitorId;
-use rpc::internal::v1;
+use rpc::v1;
 use serde_json::{Value, json};
 use support::member::Member;
 use support::mesh::{Agent, Coordinator};

@@ -1,7 +1,7 @@
 //! A slow server, from the agents' results to every place that shows it.
 
 use model::MonitorId;
-use rpc::internal::v1;
+use rpc::v1;
 use serde_json::{Value, json};
 use support::member::Member;
 use support::mesh::Coordinator;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::MonitorId;
-use rpc::internal::v1;
+use rpc::v1;
 use serde_json::{Value, json};
 use support::member::Member;
 use support::mesh::Coordinator;

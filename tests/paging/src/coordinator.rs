@@ -14,15 +14,14 @@ mod verdicts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alerting::internal::{Pager, Tracker};
+use alerting::{Pager, Tracker};
 use api_types::incidents::{IncidentKind, MemberState};
-use incident::internal::{Author, Engine};
+use incident::{Author, Engine};
 use model::Outcome;
 use notify::Attempt;
 use notify::outbox::{Dispatch, Table};
 use resource::ResourceSet;
-use verdict::internal::{Excuse, HostFacts};
-use verdict::{Seen, SelfTest};
+use verdict::{Excuse, HostFacts, Seen, SelfTest};
 
 use crate::agents::INCONCLUSIVE;
 use crate::destinations::{Monitors, named_monitors};
@@ -57,7 +56,7 @@ pub(crate) struct Upload {
     pub(crate) self_test: SelfTest,
     pub(crate) host: HostFacts,
     pub(crate) measurements: Measurements,
-    pub(crate) eras: Option<verdict::internal::EraReport>,
+    pub(crate) eras: Option<verdict::EraReport>,
 }
 
 pub(crate) struct Coordinator {

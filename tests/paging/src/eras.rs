@@ -1,8 +1,7 @@
 //! What an agent's checks of the legacy era find. Every modelled server has both eras.
 
 use model::{CheckId, Era, Outcome, Step};
-use verdict::Seen;
-use verdict::internal::{EraCheck, EraFinding, EraReport};
+use verdict::{EraCheck, EraFinding, EraReport, Seen};
 
 use crate::history::Target;
 

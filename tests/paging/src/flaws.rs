@@ -2,13 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use alerting::internal::{Expiries, ExpiryCheck, Inputs, ResultState, WidgetCheck};
+use alerting::{Expiries, ExpiryCheck, Inputs, ResultState, WidgetCheck};
 use api_types::Time;
-use model::internal::{ErrorResult, Widget, WidgetReport, WidgetState};
 use model::verdict::Verdict;
-use model::{CheckId, Outcome, Reason};
-use verdict::Seen;
-use verdict::internal::{AddressReport, Attempt, AttemptKind, DnsFacts, Timing};
+use model::{CheckId, ErrorResult, Outcome, Reason, Widget, WidgetReport, WidgetState};
+use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, Seen, Timing};
 
 use crate::agents::TOOL;
 use crate::history::Flaw;

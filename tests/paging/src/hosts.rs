@@ -1,13 +1,11 @@
 //! What is wrong on an agent's host, and what that does to its probes and its self-test.
 
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::internal::{Canaries, ClockFacts, Durations, HostFacts, PreviousRoute};
-use verdict::{Seen, SelfTest};
+use verdict::{Canaries, ClockFacts, Durations, HostFacts, PreviousRoute, Seen, SelfTest};
 
-use crate::agents;
 use crate::history::Target;
 use crate::truth::PROBE_TIMEOUT;
-use crate::{Ms, SECOND};
+use crate::{Ms, SECOND, agents};
 
 /// The self-test of an agent that reaches its three canaries.
 pub(crate) const PASSED: SelfTest = SelfTest {

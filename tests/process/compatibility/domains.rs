@@ -82,7 +82,7 @@ async fn a_page_of_0_5_keeps_the_api_until_it_is_created_again() {
     let mut rig = with_page().await;
     assert!(rig.coordinator.take().unwrap().terminate().await.success());
     // No recorded page has a domain. Format 3 stores pages as the present format does.
-    store_rocksdb::internal::overwrite_format(rig.path("data").as_ref(), 3).unwrap();
+    store_rocksdb::overwrite_format(rig.path("data").as_ref(), 3).unwrap();
 
     for _ in 0..2 {
         rig.start_coordinator(&[]).await;

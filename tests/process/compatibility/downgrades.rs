@@ -1,6 +1,6 @@
 //! The way back from an upgrade that raises the embedded store's format.
 
-use store_rocksdb::internal::Upgrade;
+use store_rocksdb::Upgrade;
 use testbed::free_address;
 
 use super::data::assert_stored_data;

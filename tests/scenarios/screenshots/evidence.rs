@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use model::{Failure, Monitor, Outcome, Phase, Reason, Step};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{Batch, Provenance, Store as _};
 use support::processes::wall_ms;
 

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use rpc::internal::v1;
-use rpc::internal::v1::watch_response::Message;
-use rpc::limits;
+use rpc::v1::watch_response::Message;
+use rpc::{limits, v1};
 use tokio::time::Instant;
 
 use super::Counts;

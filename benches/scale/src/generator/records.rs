@@ -3,8 +3,8 @@
 
 use std::ops::Range;
 
-use rpc::internal::v1::record::Kind;
-use rpc::internal::v1::{self, Phase, Step};
+use rpc::v1::record::Kind;
+use rpc::v1::{self, Phase, Step};
 
 use crate::fixture::{PROTOCOL_VERSION, SERVER_NAME, SERVER_VERSION};
 use crate::workload::{Outage, Workload, monitor_name};
@@ -99,7 +99,7 @@ impl Entry {
                 let windows = series
                     .iter()
                     .map(|series| window(&monitor_id, series, *samples, seqs));
-                Kind::Window(rpc::internal::combine_windows(windows).swap_remove(0))
+                Kind::Window(rpc::combine_windows(windows).swap_remove(0))
             }
             Content::ToolListSeen { at_us } => Kind::SurfaceSeen(v1::SurfaceSeen {
                 monitor_id,

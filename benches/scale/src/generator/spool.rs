@@ -4,8 +4,7 @@
 use std::collections::VecDeque;
 
 use prost::Message as _;
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::IncidentEvidence;
-use incident::internal::Engine;
-use incident::{MINUTE, MonitorInfo, VerdictChange, Write};
+use incident::{Engine, MINUTE, MonitorInfo, VerdictChange, Write};
 use model::verdict::Verdict;
 use serde_json::{Value, json};
 use store::{Collection, Store as _, Transaction};

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dial::internal::{AddressLog, LocalFailures};
-use model::internal::login;
-use model::{Class, Outcome, Phase, Reason, Report, Step};
-use probe::internal::{handshake_at, probe_at};
-use rpc::internal::{convert, v1};
+use dial::{AddressLog, LocalFailures};
+use model::{Class, Outcome, Phase, Reason, Report, Step, login};
+use probe::{handshake_at, probe_at};
+use rpc::{convert, v1};
 use tokio::task::{JoinError, JoinSet};
 
 use super::{Core, now};

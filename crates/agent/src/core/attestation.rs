@@ -48,8 +48,8 @@ mod tests {
     use crate::self_test::Failure;
     use delivery::Span;
     use model::Report;
-    use rpc::internal::v1;
-    use rpc::internal::v1::record::Kind;
+    use rpc::v1;
+    use rpc::v1::record::Kind;
     use std::path::{Path, PathBuf};
     use std::sync::Arc;
     use std::time::Duration;

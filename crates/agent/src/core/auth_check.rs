@@ -9,7 +9,7 @@ use std::time::Duration;
 use model::credential::WallState;
 use model::report::AuthState;
 use model::{Outcome, Reason, Report};
-use rpc::internal::v1;
+use rpc::v1;
 use tokio::task::{JoinError, JoinSet};
 
 use super::{Core, now};

@@ -7,12 +7,11 @@
 
 use std::time::Duration;
 
-use mcp::internal::{PausedCalls, Quota};
+use mcp::{PausedCalls, Quota};
 use model::expect::HealthSpec;
-use model::internal::login::is_only_login;
+use model::login::is_only_login;
 use model::{Class, Outcome, Reason, Report, Step, TargetUrl};
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use schedule::Held;
 
 use super::{Core, now};
@@ -196,7 +195,7 @@ mod tests {
     use crate::core::tests::{config, core, schedule, spooled};
     use crate::link::LinkEvent;
     use crate::other_monitors::tests::report;
-    use rpc::internal::v1::record::Kind;
+    use rpc::v1::record::Kind;
     use std::io::{Read as _, Write as _};
     use std::net::TcpListener;
     use std::sync::Arc;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use model::Era;
-use probe::internal::{OtherEra, follow_up_era};
+use probe::{OtherEra, follow_up_era};
 use tokio::task::{Id, JoinSet};
 
 use super::{Core, now};

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use rpc::internal::v1;
+use rpc::v1;
 
 use super::{Core, now};
 use crate::disk::DiskEvent;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use rpc::internal::v1;
-use rpc::internal::v1::watch_request::Message;
+use rpc::v1;
+use rpc::v1::watch_request::Message;
 
 use super::{Core, now};
 use crate::clock::wall_ms;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use probe::internal::{Extras, LoginMemory};
+use probe::{Extras, LoginMemory};
 
 use super::state::RestoredState;
 use crate::clock::wall_ms;

@@ -7,18 +7,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dial::internal::LocalFailures;
-use model::internal::Usage;
-use model::internal::{TrialTools, is_old_revision, name_read_only_tools};
-use model::{Reason, Report};
-use probe::internal::{Surveyed, Template, run as run_probe};
+use dial::LocalFailures;
+use model::{Reason, Report, TrialTools, Usage, is_old_revision, name_read_only_tools};
+use probe::{Surveyed, Template, run_with};
 use rpc::convert::ConvertError;
-use rpc::internal::decode_probe;
-use rpc::internal::v1;
-use rpc::internal::v1::on_demand_result::Result as Reply;
-use rpc::internal::v1::watch_request::Message;
-use rpc::internal::v1::{OnDemandRefusal, OnDemandRefusalReason as RefusalReason};
-use rpc::limits;
+use rpc::v1::on_demand_result::Result as Reply;
+use rpc::v1::watch_request::Message;
+use rpc::v1::{OnDemandRefusal, OnDemandRefusalReason as RefusalReason};
+use rpc::{decode_probe, limits, v1};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -184,7 +180,7 @@ impl Core {
         let task = self.on_demand.probes.spawn(async move {
             let Surveyed {
                 survey, readings, ..
-            } = run_probe(&dialer, job, &extras, &cancel).await;
+            } = run_with(&dialer, job, &extras, &cancel).await;
             let mut report = survey.report;
             readings.require_checks(&mut report);
             crate::probe_proxy::add_hint(&mut report);

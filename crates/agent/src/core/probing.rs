@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mcp::{EraRecord, Plan};
-use model::internal::response::Captured;
+use model::response::Captured;
 use model::{Outcome, Report, TraceId};
-use probe::internal::{OtherEra, Readings, Surveyed, require_first_page, run as run_probe};
-use rpc::internal::v1;
+use probe::{OtherEra, Readings, Surveyed, require_first_page, run_with};
+use rpc::v1;
 
 use super::successes::WatchedCalls;
 use super::{Core, now};
@@ -178,7 +178,7 @@ impl Core {
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {
             let started = now();
-            let survey = Box::pin(run_probe(&dialer, *job, &extras, &cancel));
+            let survey = Box::pin(run_with(&dialer, *job, &extras, &cancel));
             let Surveyed {
                 mut survey,
                 response,

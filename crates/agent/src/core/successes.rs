@@ -4,11 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use mcp::ToolCall;
-use mcp::internal::ErrorRule;
+use mcp::{ErrorRule, ToolCall};
 use model::{Failure, Phase, Reason, Step};
-use probe::internal::{Extras, Readings, Template, WatchedLogin};
-use rpc::internal::{MAX_WATCHED_FAULTS, WatchedFault, v1};
+use probe::{Extras, Readings, Template, WatchedLogin};
+use rpc::{MAX_WATCHED_FAULTS, WatchedFault, v1};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::config::{Config, Peering};
 use crate::spool::Lookup;
 use delivery::Span;
-use rpc::internal::v1::record::Kind;
+use rpc::v1::record::Kind;
 
 /// Returns settings that allow probing loopback and have no coordinator or canaries.
 pub(crate) fn config() -> Config {
@@ -63,7 +63,7 @@ pub(super) fn core(config: Config) -> (Core, Inbox) {
 
 /// Returns the URL of a closed loopback port.
 pub(super) fn closed() -> String {
-    format!("http://{}/mcp", ports::internal::free_address())
+    format!("http://{}/mcp", ports::free_address())
 }
 
 pub(super) fn schedule(core: &mut Core, url: &str, names: &[&str]) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::Report;
-use rpc::internal::v1;
+use rpc::v1;
 
 use super::{Core, now};
 use crate::item::Item;

@@ -9,11 +9,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use dial::internal::reverse_name;
-use dial::{Dialer, Endpoint, Origin};
+use dial::{Dialer, Endpoint, Origin, reverse_name};
 use model::trace::{MAX_HOPS, Protocol, Trace};
-use rpc::internal::v1;
-use rpc::internal::v1::watch_request::Message;
+use rpc::v1;
+use rpc::v1::watch_request::Message;
 use tokio::task::{JoinError, JoinSet};
 
 use super::{Core, now};

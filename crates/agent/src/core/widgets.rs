@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use model::internal::login::is_only_login;
+use model::login::is_only_login;
 use model::{Outcome, Report};
-use probe::internal::check_widgets;
+use probe::check_widgets;
 
 use super::{Core, now};
 use crate::item::Item;

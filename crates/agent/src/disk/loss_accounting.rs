@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use delivery::{Applied, Span};
-use rpc::internal::v1::record::Kind;
+use rpc::v1::record::Kind;
 use tokio::sync::mpsc::{Receiver, channel};
 
 use super::*;

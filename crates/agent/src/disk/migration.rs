@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 use redb::{ReadableTable as _, TableDefinition, WriteTransaction};
-use rpc::internal::v1;
+use rpc::v1;
 
 use super::layout::{LANES, RECORDS};
 use super::row::Row;

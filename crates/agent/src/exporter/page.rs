@@ -9,9 +9,9 @@ use http::HeaderMap;
 use http::header::ACCEPT;
 use prometheus_client::encoding::prometheus_protobuf::prometheus_data_model as data;
 use prost::Message as _;
+pub(crate) use telemetry::display_seconds as seconds;
 pub(crate) use telemetry::exposition::Format;
-pub(crate) use telemetry::internal::display_seconds as seconds;
-use telemetry::internal::label_value;
+use telemetry::label_value;
 
 /// The initial capacity of a text page. It fits the metrics of a typical probe.
 const USUAL_PAGE_BYTES: usize = 8 << 10;

@@ -11,8 +11,7 @@ use dial::Dialer;
 use http::{HeaderMap, StatusCode};
 use mcp::Plan;
 use model::{Outcome, Reason, Report};
-use probe::internal::{Extras, Surveyed, run as run_probe};
-use probe::{Job, Survey};
+use probe::{Extras, Job, Survey, Surveyed, run_with};
 use tokio_util::sync::CancellationToken;
 
 use super::page::{self, Format, Page};
@@ -175,7 +174,7 @@ async fn timed_survey(dialer: &Dialer, job: Box<Job>, cancel: &CancellationToken
     let extras = Extras::default();
     let Surveyed {
         survey, readings, ..
-    } = Box::pin(run_probe(dialer, *job, &extras, cancel)).await;
+    } = Box::pin(run_with(dialer, *job, &extras, cancel)).await;
 
     let took = now().saturating_duration_since(began + readings.untimed);
     (survey, micros(took))

@@ -100,7 +100,8 @@ impl Items {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::item::{read, tests::item};
+    use crate::item::read;
+    use crate::item::tests::item;
 
     fn add(items: &mut Items, monitor: &str, url: &str, token: &str, seconds: u32) {
         let mut sent = item();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::internal::backoff as backoff_delay;
+use model::backoff as backoff_delay;
 
 /// Upper bound of the delay after the first failure.
 const INITIAL_DELAY: Duration = Duration::from_millis(500);

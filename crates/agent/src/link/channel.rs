@@ -4,8 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use dial::internal::ignored_proxy_variable;
-use dial::{Alpn, Dialer, Endpoint, Io, Origin, Progress};
+use dial::{Alpn, Dialer, Endpoint, Io, Origin, Progress, ignored_proxy_variable};
 use hyper_util::rt::TokioIo;
 use model::{Reason, TargetUrl};
 use rpc::limits;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rpc::internal::v1;
+use rpc::v1;
 
 /// Limits the error if the coordinator was busy while the agent connected.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);

@@ -121,7 +121,8 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::core::tests::config;
-    use crate::identity::{Identity, tests::identity};
+    use crate::identity::Identity;
+    use crate::identity::tests::identity;
     use crate::link::{Route, SpoolClaim};
 
     /// Returns a link whose renewed certificate could not be written to `folder`.

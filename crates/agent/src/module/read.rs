@@ -2,8 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use model::internal::Usage;
-use model::{MonitorDefinition, TargetUrl};
+use model::{MonitorDefinition, TargetUrl, Usage};
 use serde_json::{Map, Value};
 
 use super::{Module, Modules};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use mcp::internal::PausedCalls;
+use mcp::PausedCalls;
 
 use crate::item::Item;
 

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use model::{Class, Outcome, Report, Step};
-use rpc::internal::v1;
+use rpc::v1;
 
 use crate::item::Item;
 use crate::record::octets;

@@ -10,9 +10,9 @@ mod run;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use mcp::internal::Depth;
+use mcp::Depth;
 use model::{Era, EraPolicy, Report};
-use probe::internal::OtherEra;
+use probe::OtherEra;
 
 use crate::era_memory::DETECTION_INTERVAL;
 use crate::item::Item;

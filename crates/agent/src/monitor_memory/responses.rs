@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use model::internal::response::Captured;
-use rpc::internal::v1;
-use rpc::internal::{attach_response, failure_key};
+use model::response::Captured;
+use rpc::{attach_response, failure_key, v1};
 
 /// The same failure has its response again after this long, because the coordinator holds it only
 /// in memory until an incident takes it.
@@ -81,7 +80,7 @@ mod tests {
             };
             let response = (status != 200).then(Captured::default);
             log.attach(&mut record, response, start + Duration::from_secs(second));
-            let has_response = rpc::internal::without_response(&record).is_some();
+            let has_response = rpc::without_response(&record).is_some();
             assert_eq!(has_response, is_sent, "{second}");
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use model::report::{CertificateFault, Tls};
-use rpc::internal::v1;
+use rpc::v1;
 
 /// How long a `Date` header is used. The monotonic clock drifts by a few seconds in that time.
 const MAX_AGE: Duration = Duration::from_hours(24);

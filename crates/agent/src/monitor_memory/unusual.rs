@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use model::Report;
-use model::internal::{Allowance, Unusual};
-use probe::internal::{BrowserCheck, BrowserSupport, ClientCheck, ClientSupport, Rejection};
+use model::{Allowance, Report, Unusual};
+use probe::{BrowserCheck, BrowserSupport, ClientCheck, ClientSupport, Rejection};
 
 use super::era_checks::version_of;
 use crate::item::Item;

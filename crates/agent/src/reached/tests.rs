@@ -1,5 +1,5 @@
 use model::Outcome;
-use rpc::internal::v1;
+use rpc::v1;
 
 use super::*;
 use crate::clock::now;

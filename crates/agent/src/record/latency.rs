@@ -1,7 +1,7 @@
 //! Takes the latencies from a probe's report, and builds the records of their closed windows.
 
 use model::{Outcome, Phase, Report, Step};
-use rpc::internal::{combine_windows, convert, v1};
+use rpc::{combine_windows, convert, v1};
 use window::{Closed, Latencies, Recorder, Series};
 
 /// Returns a probe's latencies by series. Only `ok` and `degraded` probes have any, so that the

@@ -2,11 +2,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use model::internal::round_trip_us;
 use model::report::{Connection, StepReport};
-use model::{Outcome, Phase, Report, Step, Transport};
-use probe::internal::Readings;
-use rpc::internal::v1::{CallTiming, ProbeTiming};
+use model::{Outcome, Phase, Report, Step, Transport, round_trip_us};
+use probe::Readings;
+use rpc::v1::{CallTiming, ProbeTiming};
 
 /// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
 const INITIAL_WINDOW_BYTES: u64 = 14_600;

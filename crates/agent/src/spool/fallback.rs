@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rpc::internal::v1;
-use rpc::internal::v1::record::Kind;
+use rpc::v1;
+use rpc::v1::record::Kind;
 
 use super::Spool;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mcp::internal::ListWait;
+use mcp::ListWait;
 
 /// One in this many probes also waits on the known list, because the server may have begun to replace it.
 const PROBES_PER_WAIT: u8 = 4;

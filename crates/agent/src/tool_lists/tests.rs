@@ -1,5 +1,5 @@
 use super::*;
-use rpc::internal::v1::record::Kind;
+use rpc::v1::record::Kind;
 use serde_json::{Value, json};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

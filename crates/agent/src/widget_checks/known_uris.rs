@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use model::internal::MAX_WIDGETS;
-use probe::internal::WidgetUris;
+use model::MAX_WIDGETS;
+use probe::WidgetUris;
 
 /// How long a URI is still read after a tool last named it.
 const RETENTION: Duration = Duration::from_secs(24 * 3600);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use model::internal::{WidgetReport, WidgetState};
+use model::{WidgetReport, WidgetState};
 
 use super::known_uris::KnownUris;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::HostFault;
+use api_types::HostFault;
 
 use super::text::Who;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::HostFault;
+use api_types::HostFault;
 use incident::Ms;
-use verdict::internal::Area;
+use verdict::Area;
 
 use super::Trouble;
 use super::hosts::Hosts;

@@ -2,14 +2,14 @@
 
 use std::task::{Context, Poll, Waker};
 
+use api_types::HostFault;
 use api_types::incidents::{Incident, IncidentKind};
-use api_types::internal::HostFault;
 use incident::Observation;
 use resource::ResourceSet;
 
 use super::*;
-use crate::internal::{Sight, Tracker, warning};
 use crate::tests::{Monitors, START};
+use crate::{Sight, Tracker, warning};
 
 const AGENTS: [&str; 5] = ["ap-vultr", "eu-aws", "eu-hetzner", "us-aws", "us-vultr"];
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use assessment::internal::{names, place_name};
+use assessment::{names, place_name};
 use incident::Condition;
-use verdict::internal::{Area, Sides};
+use verdict::{Area, Sides};
 
 use super::paths::{Reach, Survey};
 use super::{Cohort, Trouble, is_coordinator_cut};

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::version_change;
 use api_types::member_facts::MemberFacts;
 use api_types::rollout::Rollout;
-use assessment::internal::{Concern, Number, ahead_sentence, behind_headline, names};
-use incident::internal::{Engine, Topic};
-use incident::{Condition, Group, MINUTE, Ms, Signal};
+use api_types::version_change;
+use assessment::{Concern, Number, ahead_sentence, behind_headline, names};
+use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Topic};
 use model::contract::{ChangeClass, Drift};
-use model::internal::{changed_tools, changes, class_name};
 use model::report::ServerInfo;
-use verdict::internal::{MAX_ROLLOUT_DURATION, VerdictCause};
+use model::{changed_tools, changes, class_name};
+use verdict::{MAX_ROLLOUT_DURATION, VerdictCause};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use api_types::member_facts::MemberFacts;
-use assessment::internal::{Closure, Concern};
-use incident::internal::{Engine, Topic};
-use incident::{Condition, Group, MINUTE, Ms, Signal, Subject};
+use assessment::{Closure, Concern};
+use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Subject, Topic};
 use jiff::Timestamp;
 use model::verdict::Verdict;
 use model::{CheckId, MonitorSpec, Reason, Severity};

@@ -9,15 +9,16 @@ use std::net::IpAddr;
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentSeverity, WitnessState};
-use assessment::internal::{
+use assessment::{
     Assessment, Closure, Concern, Number, edges, finding_headline, is_path, place_name, sides,
 };
-use incident::internal::{Engine, Topic, Update};
-use incident::{Condition, Details, Group, MINUTE, Ms, Observation, Signal, Subject};
+use incident::{
+    Condition, Details, Engine, Group, MINUTE, Ms, Observation, Signal, Subject, Topic, Update,
+};
 use model::Reason;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::internal::{EVERYWHERE, Finding, FindingList, Symptom};
+use verdict::{EVERYWHERE, Finding, FindingList, Symptom};
 
 use super::{Detection, Detector};
 use crate::facts::{Facts, witness};

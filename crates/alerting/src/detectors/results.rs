@@ -4,11 +4,9 @@ mod history;
 
 use std::collections::BTreeMap;
 
-use assessment::internal::{Assessment, Closure, Concern, Part, names};
-use incident::internal::{Engine, Topic};
-use incident::{MINUTE, Ms, Signal, Subject};
-use model::Reason;
-use model::internal::{ERROR_RESULT, ErrorResult};
+use assessment::{Assessment, Closure, Concern, Part, names};
+use incident::{Engine, MINUTE, Ms, Signal, Subject, Topic};
+use model::{ERROR_RESULT, ErrorResult, Reason};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;

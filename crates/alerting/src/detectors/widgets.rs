@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use assessment::internal::{Closure, Concern, names};
-use incident::internal::{Engine, Topic};
-use incident::{Ms, Signal, Subject};
-use model::internal::{WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
+use assessment::{Closure, Concern, names};
+use incident::{Engine, Ms, Signal, Subject, Topic};
+use model::{WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;

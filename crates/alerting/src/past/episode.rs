@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use api_types::Time;
-use api_types::internal::{AlertReason, PastFailure};
+use api_types::{AlertReason, PastFailure, Time};
 use incident::Ms;
 use model::Reason;
 use verdict::Transition;

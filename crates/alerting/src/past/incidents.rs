@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 
 use api_types::deliveries::{Delivery, DeliveryState};
 use api_types::incidents::{Incident, IncidentMember, IncidentSeverity, TimelineEvent};
-use api_types::internal::{AlertReason, PastAlert, PastIncident, highest_severity};
-use assessment::internal::{Alert, is_refusal, names};
+use api_types::{AlertReason, PastAlert, PastIncident, highest_severity};
+use assessment::{Alert, is_refusal, names};
 use incident::Ms;
 use model::verdict::Verdict;
 use notify::Change;

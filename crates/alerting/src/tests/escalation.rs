@@ -1,7 +1,7 @@
 //! Runs the guide's example of several escalation steps in virtual time.
 
 use api_types::incidents::IncidentSeverity;
-use incident::internal::Author;
+use incident::Author;
 use model::file::{Format, Source};
 use notify::{Attempt, Outcome};
 use resource::Spec;

@@ -1,10 +1,10 @@
 //! The warning about a certificate replaces that of its verdict only if no channel loses by it.
 
-use assessment::internal::CERTIFICATE_SCOPE;
+use assessment::CERTIFICATE_SCOPE;
 use serde_json::Value;
 
 use super::*;
-use crate::internal::{Expiries, ExpiryCheck};
+use crate::{Expiries, ExpiryCheck};
 
 /// Returns the number of incidents about one certificate, with these routes.
 fn incidents(routes: &[&Value]) -> u64 {

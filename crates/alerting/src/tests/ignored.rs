@@ -5,18 +5,16 @@ mod widgets;
 
 use std::ops::RangeInclusive;
 
-use api_types::Time;
 use api_types::incidents::{Incident, IncidentSeverity};
-use api_types::internal::is_closed_without_recovery;
 use api_types::member_facts::MonitorEdit;
-use assessment::internal::{Concern, Credential, Symptom, access};
+use api_types::{Time, is_closed_without_recovery};
+use assessment::{Concern, Credential, Symptom, access};
 use model::MonitorOptions;
 use model::monitor::WarningKind;
-use verdict::Evidence;
-use verdict::internal::{FindingList, RuleId};
+use verdict::{Evidence, FindingList, RuleId};
 
 use super::*;
-use crate::internal::{Expiries, ExpiryCheck, NetworkState, ToolList, WidgetCheck};
+use crate::{Expiries, ExpiryCheck, NetworkState, ToolList, WidgetCheck};
 
 const SCAN: Ms = 2000;
 const HOUR: Ms = 60 * MINUTE;

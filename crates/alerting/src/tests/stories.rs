@@ -15,7 +15,7 @@ use api_types::incidents::{Incident, MemberState};
 use model::Reason::{self, TcpRefused, Upstream5xx};
 use model::monitor::WarningKind;
 
-use crate::internal::PeerPath;
+use crate::PeerPath;
 use agent::{A, B, Network};
 use world::{World, roll};
 
@@ -28,7 +28,7 @@ fn during(second: i64, duration: i64, error: Reason) -> Option<Reason> {
 }
 
 fn duration(incident: &Incident) -> i64 {
-    let end = api_types::internal::ended_at(incident);
+    let end = api_types::ended_at(incident);
     end.map_or(0, |end| end.0.duration_since(incident.since.0).as_secs())
 }
 
@@ -68,7 +68,7 @@ fn a_page_from_stand_ins_names_the_agents_to_upgrade() {
     let mut world = World::new(TWO, 1, 0, |_, _, second| {
         Network::with(&[(A, during(second, 300, TcpRefused))])
     });
-    world.fleet.upgrade_advice = Some(assessment::internal::Upgrade {
+    world.fleet.upgrade_advice = Some(assessment::Upgrade {
         agents: vec!["eu-a".to_owned()],
         fields: vec!["widgets"],
     });

@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentWitness, WitnessState};
-use assessment::internal::first_failure;
+use assessment::first_failure;
 use incident::{MonitorInfo, VerdictChange};
 use verdict::Transition;
 

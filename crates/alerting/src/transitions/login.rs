@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use assessment::internal::{Cause, Credential, Impact, RENEWAL_GRACE, is_refusal, is_serving};
-use incident::internal::Update;
-use incident::{Condition, Group, Ms, Signal};
+use assessment::{Cause, Credential, Impact, RENEWAL_GRACE, is_refusal, is_serving};
+use incident::{Condition, Group, Ms, Signal, Update};
 use model::verdict::Verdict;
 
 use crate::facts::Facts;

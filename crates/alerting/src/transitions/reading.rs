@@ -1,16 +1,14 @@
 //! Turns one verdict transition into observations for the incident engine.
 
 use api_types::member_facts::MemberFacts;
-use assessment::internal::{
+use assessment::{
     Access, Answer, Assessment, Cause, Credential, Harm, LATE_DEPLOY, Part, Upgrade,
     limits_only_calls,
 };
-use incident::internal::{Update, edit_sentence, updates};
-use incident::{Observation, Signal};
-use model::internal::pages_on_refusal;
+use incident::{Observation, Signal, Update, edit_sentence, updates};
+use model::pages_on_refusal;
 use model::verdict::Verdict;
-use verdict::Transition;
-use verdict::internal::is_path_finding;
+use verdict::{Transition, is_path_finding};
 
 use super::evidence::change;
 use super::login::describe_issuer_change;

@@ -1,11 +1,10 @@
 //! Reads a verdict or a finding into an assessment. No consumer reads its labels again.
 
-use model::internal::login;
 use model::verdict::{Flag, Verdict};
-use model::{Class, Reason};
-use verdict::Transition;
-use verdict::internal::{
-    Explanations, Finding, Harm, Recovery, RuleId, VerdictCause, Weakness, is_path_finding,
+use model::{Class, Reason, login};
+use verdict::{
+    Explanations, Finding, Harm, Recovery, RuleId, Transition, VerdictCause, Weakness,
+    is_path_finding,
 };
 
 use super::{Assessment, Cause, Part, Place, RENEWAL_LIMITED, address_symptom};

@@ -3,9 +3,8 @@
 
 use std::net::IpAddr;
 
-use model::Reason;
-use model::internal::is_aimed_at_caller;
 use model::report::AuthStep;
+use model::{Reason, is_aimed_at_caller};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use url::Url;

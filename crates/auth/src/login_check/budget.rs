@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
-use model::internal::{Allowance, Unusual};
+use model::{Allowance, Unusual};
 use parking_lot::Mutex;
 use url::Url;
 

@@ -1,8 +1,7 @@
 //! Names the request or the document at which a login fails.
 
-use model::internal::{is_aimed_at_caller, login};
 use model::report::AuthStep;
-use model::{CheckId, Reason};
+use model::{CheckId, Reason, is_aimed_at_caller, login};
 use url::Url;
 
 use crate::discovery::Discovered;

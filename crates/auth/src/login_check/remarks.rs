@@ -1,6 +1,6 @@
 //! Says what a login check has found short of a failure, and what it has not judged.
 
-use mcp::internal::Quota;
+use mcp::Quota;
 use url::Url;
 
 use super::LoginFailure;

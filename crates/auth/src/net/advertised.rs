@@ -2,8 +2,7 @@
 
 use std::net::IpAddr;
 
-use dial::internal::EgressProxy;
-use dial::{AddressPolicy, DialError, Endpoint, Origin};
+use dial::{AddressPolicy, DialError, EgressProxy, Endpoint, Origin};
 use model::Reason;
 use url::Url;
 

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use http::{HeaderMap, StatusCode};
-use mcp::Head;
-use mcp::internal::Quota;
+use mcp::{Head, Quota};
 
 /// The state of the rate limit that covered one request.
 #[derive(Debug, Clone, Copy, Default)]

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use fetch::internal::reason as failure_reason;
-use fetch::{Answer, FetchError};
-use model::Reason;
-use model::internal::backoff as backoff_delay;
+use fetch::{Answer, FetchError, reason as failure_reason};
+use model::{Reason, backoff as backoff_delay};
 
 /// The maximum number of attempts of one request.
 const MAX_ATTEMPTS: u32 = 6;

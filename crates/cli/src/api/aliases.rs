@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_types::internal::AliasKind;
+use api_types::AliasKind;
 use api_types::monitors::Monitor;
 use model::MonitorId;
 

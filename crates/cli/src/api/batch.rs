@@ -3,9 +3,8 @@
 use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest, MAX_BATCH};
 use api_types::monitors::{Monitor, PutChange};
 use http::StatusCode;
-use model::internal::without_defaults;
 use model::monitor::Secret;
-use model::{MonitorDefinition, MonitorId};
+use model::{MonitorDefinition, MonitorId, without_defaults};
 use serde_json::Value;
 
 use super::{Error, OTHER_MONITOR, Options, Request, monitor_path, monitors};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::{AliasKind, numbered, short_name};
 use api_types::monitors::Monitor;
+use api_types::{AliasKind, numbered, short_name};
 use model::{MonitorId, TargetUrl};
 
 use super::monitors::{self, Filter};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::{makes_calls, only_checks};
 use api_types::monitors::Monitor;
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
+use api_types::{makes_calls, only_checks};
 use serde_json::{Map, Value, json};
 
 use super::batch::is_unknown_route;

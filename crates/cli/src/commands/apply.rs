@@ -22,7 +22,7 @@ use api_types::resources::ResourceOutcome;
 use clap::{ArgGroup, Args};
 use model::MonitorId;
 use model::file::{Problems, Skipped};
-use resource::internal::FullDefinition;
+use resource::FullDefinition;
 
 use super::probe::Progress;
 use super::route::is_uncovered;

@@ -10,9 +10,8 @@ pub(super) mod recipient;
 
 use std::path::{Path, PathBuf};
 
-use auth::internal::UserTokens;
 use auth::login::{BadCallback, Request};
-use auth::{Fault, Refusal, TokenSet, Way};
+use auth::{Fault, Refusal, TokenSet, UserTokens, Way};
 use clap::{Args, Subcommand};
 use dial::{ClientIdentity, Dialer, DialerOptions, SetupError, TlsOptions};
 use model::target::TargetUrlError;

@@ -5,12 +5,11 @@ mod render;
 
 use std::path::PathBuf;
 
-use api_types::Lenient;
 use api_types::contract::{AgentGroup, ApprovalRequest, Contract};
-use api_types::internal::{ReviewedContract, version_change};
+use api_types::{Lenient, ReviewedContract, version_change};
 use clap::{Args, Subcommand, ValueEnum};
 use contract::{Lock, LockError};
-use model::internal::HIDDEN;
+use model::HIDDEN;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

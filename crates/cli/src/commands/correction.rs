@@ -1,7 +1,7 @@
 //! `parallax correction`: lists and withdraws corrections of the past. `maintenance --past` and
 //! `incident create --past` declare them.
 
-use api_types::internal::{DeclaredCorrection, DeclaredCorrections};
+use api_types::{DeclaredCorrection, DeclaredCorrections};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 

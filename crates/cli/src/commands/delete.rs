@@ -1,6 +1,6 @@
 //! `parallax delete`: deletes monitors.
 
-use api_types::internal::Dependents;
+use api_types::Dependents;
 use clap::Args;
 use serde_json::json;
 

@@ -1,10 +1,9 @@
 //! `parallax deploy`: records and lists deploys.
 
-use api_types::Time;
 use api_types::deploys::{
     Deploy, DeployDetail, DeployKind, DeployList, DeployRequest, DeployResult, ProbeSummary,
 };
-use api_types::internal::{GateDetail, GateDetailList};
+use api_types::{GateDetail, GateDetailList, Time};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use model::MonitorId;

@@ -8,9 +8,8 @@ mod sink;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use api_types::Time;
 use api_types::history::History;
-use api_types::internal::RetainedEvidence;
+use api_types::{RetainedEvidence, Time};
 use clap::{Args, ValueEnum as _};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

@@ -3,9 +3,9 @@
 mod rules;
 mod wait;
 
+use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
 use api_types::gates::{GateList, GateOverrideRequest};
-use api_types::internal::GateDetail;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use model::MonitorId;
 use serde_json::Value;

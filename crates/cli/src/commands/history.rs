@@ -1,8 +1,7 @@
 //! `parallax history`: shows a monitor's probe success, results and latencies over time.
 
-use api_types::Time;
 use api_types::history::{History, HistoryLatency, HistorySummary};
-use api_types::internal::{ObservedHistory, observed_words};
+use api_types::{ObservedHistory, Time, observed_words};
 use clap::Args;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

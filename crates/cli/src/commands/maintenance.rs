@@ -1,9 +1,9 @@
 //! `parallax maintenance`: suppresses the alerts of monitors during work on their targets.
 
-use api_types::internal::{local_end, local_time, time_zone};
 use api_types::maintenance::{
     MaintenanceList, MaintenancePeriod, MaintenanceRequest, StartedMaintenance,
 };
+use api_types::{local_end, local_time, time_zone};
 use clap::{ArgGroup, Args};
 use jiff::tz::TimeZone;
 use model::Period;

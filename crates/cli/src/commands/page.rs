@@ -4,7 +4,7 @@ mod add;
 
 pub(crate) use add::component;
 
-use api_types::internal::ObservedPage;
+use api_types::ObservedPage;
 use clap::{Args, Subcommand};
 use resource::Kind;
 use serde_json::Value;

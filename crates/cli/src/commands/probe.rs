@@ -27,17 +27,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dial::Dialer;
-use model::internal::Usage;
-use model::internal::{UrlSecrets, is_old_revision};
 use model::monitor::CallSpec;
-use model::{CheckId, Era, Period, Report, Revision};
+use model::{CheckId, Era, Period, Report, Revision, UrlSecrets, Usage, is_old_revision};
 use parking_lot::Mutex;
-use probe::internal::{Extras, Surveyed, Template, run as run_probe};
+use probe::{Extras, Surveyed, Template, run_with};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use args::Args;
-pub(crate) use args::UsageError;
-pub(crate) use args::parse_calls;
+pub(crate) use args::{Args, UsageError, parse_calls};
 pub(crate) use assertions::{Assertions, call_fields};
 pub(crate) use baseline::replace;
 pub(crate) use error::Error;
@@ -251,7 +247,7 @@ impl Prober {
         let extras = self.extras.with_other_era();
         let Surveyed {
             survey, readings, ..
-        } = run_probe(&self.dialer, job, &extras, cancel).await;
+        } = run_with(&self.dialer, job, &extras, cancel).await;
         let tools = ToolDetails::new(&survey, &readings.results, self.shown);
         let known = survey.era;
         self.remember_era(known);
@@ -310,7 +306,7 @@ impl Prober {
             browser: None,
             ..self.extras.clone()
         };
-        let Surveyed { survey, .. } = run_probe(&self.dialer, job, &extras, cancel).await;
+        let Surveyed { survey, .. } = run_with(&self.dialer, job, &extras, cancel).await;
         self.remember_era(survey.era);
         let mut report = self.compare(survey);
         secrets::hide_in_report(&mut report, &self.secrets);

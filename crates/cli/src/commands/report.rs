@@ -1,10 +1,9 @@
 //! `parallax report`: shows the uptime, outages and latency of monitors in a period.
 
-use api_types::Time;
-use api_types::internal::{MonitorReport, Outage, UptimeReport, observed_words, time_zone};
+use api_types::{MonitorReport, Outage, Time, UptimeReport, observed_words, time_zone};
 use clap::Args;
 use jiff::tz::TimeZone;
-use model::internal::short_duration;
+use model::short_duration;
 
 use super::slo::indicator_text;
 use crate::api::{Error, Options, Request, with_query};

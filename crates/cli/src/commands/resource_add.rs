@@ -3,8 +3,7 @@
 use api_types::resources::Resource;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use resource::Kind;
-use resource::internal::Service;
+use resource::{Kind, Service};
 use serde_json::{Map, Value, json};
 
 use super::resource::{NO_SUCH_RESOURCE, path};

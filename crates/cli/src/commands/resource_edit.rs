@@ -7,8 +7,7 @@ use api_types::resources::Resource;
 use clap::Args;
 use http::StatusCode;
 use model::file::{Format, Problems, Source};
-use resource::Kind;
-use resource::internal::parse_with_options;
+use resource::{Kind, parse_with_options};
 use serde_json::{Value, json};
 
 use super::editor::Session;

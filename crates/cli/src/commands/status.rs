@@ -9,17 +9,15 @@ mod warnings;
 
 use std::time::Duration;
 
-use api_types::Lenient;
 use api_types::contract::Contract;
-use api_types::internal::StatusDetail;
 use api_types::status::{RegionStatus, Status};
 use api_types::statuses::OnlyChecks;
 use api_types::transitions::{Transition, TransitionList};
+use api_types::{Lenient, StatusDetail};
 use clap::Args;
-use model::Reason;
-use model::internal::{changes, class_name, phrase_of_code, region_name, verdict_name};
 use model::report::Edge;
 use model::verdict::Verdict;
+use model::{Reason, changes, class_name, phrase_of_code, region_name, verdict_name};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api_types::agents::{Token, TokenRequest};
-use api_types::internal::{AgentNetwork, Installer, PEER_HINT};
+use api_types::{AgentNetwork, Installer, PEER_HINT};
 use clap::{Args, Subcommand};
-use model::Period;
-use model::internal::agent_command;
+use model::{Period, agent_command};
 use serde_json::Value;
 use tokio::time::Instant;
 

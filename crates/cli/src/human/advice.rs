@@ -8,11 +8,10 @@ mod tests;
 
 use std::time::Duration;
 
-use dial::internal::RENEGOTIATION_REFUSED;
-use model::internal::cold_start;
-use model::internal::login::is_advertised;
+use dial::RENEGOTIATION_REFUSED;
+use model::login::is_advertised;
 use model::report::{CertificateFault, ClientCertificate};
-use model::{CheckId, Class, Reason, Report, Step};
+use model::{CheckId, Class, Reason, Report, Step, cold_start};
 use url::{Host, Url};
 
 const UNSUPPORTED_CHAIN: &str = "the server may work for other clients; to probe it, give it a \

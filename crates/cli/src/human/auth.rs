@@ -1,6 +1,6 @@
 //! Renders the authorization line of a report.
 
-use model::internal::login::is_only_login;
+use model::login::is_only_login;
 use model::report::{Auth, AuthState};
 use model::{Report, Step};
 

@@ -1,8 +1,7 @@
 //! Renders the changes from the baseline. Identical changes to several tools share a line.
 
-use model::Report;
 use model::contract::{Change, ChangeClass, Drift};
-use model::internal::group_changes;
+use model::{Report, group_changes};
 
 use super::wrap;
 use crate::style::{Canvas, Tone};

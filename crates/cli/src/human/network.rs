@@ -6,8 +6,7 @@ use model::{Outcome, Report};
 
 use super::wrap;
 use crate::style::{Canvas, Tone};
-use crate::table::micros;
-use crate::table::plural;
+use crate::table::{micros, plural};
 
 /// Returns short facts about the responding server and the connection, for the report's header.
 pub(super) fn facts(report: &Report) -> Vec<String> {

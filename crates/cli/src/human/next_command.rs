@@ -1,7 +1,6 @@
 //! Renders the next command on the way to a monitor that calls a tool. No command saves an untried call.
 
-use model::MonitorId;
-use model::internal::ToolChoice;
+use model::{MonitorId, ToolChoice};
 use serde_json::Value;
 
 use super::tools::{assert_option, paragraph, pasteable};

@@ -1,7 +1,7 @@
 //! Renders a server's tools and their results.
 
 use model::expect::Assertion;
-use model::internal::{ErrorResult, written_assertion};
+use model::{ErrorResult, written_assertion};
 
 use crate::results::{ListedTool, ShownResult, ToolDetails};
 use crate::shell;

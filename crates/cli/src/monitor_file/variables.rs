@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
-use model::internal::HIDDEN;
 use model::monitor::{FieldChange, Secret};
-use model::{MonitorId, MonitorSpec};
+use model::{HIDDEN, MonitorId, MonitorSpec};
 use serde_json::Value;
 
 /// Prefix of the variables that stand for secrets. If one is not set, the stored secret is kept.

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use model::client::ClientReport;
-use model::internal::{ToolReview, WidgetReport};
-use model::{Outcome, Report};
+use model::{Outcome, Report, ToolReview, WidgetReport};
 use schemars::JsonSchema;
 use serde::Serialize;
 

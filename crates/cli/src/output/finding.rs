@@ -1,8 +1,7 @@
 //! Findings: the list of problems behind the GitHub, GitLab and SARIF formats.
 
-use contract::internal::rule_id;
-use model::internal::{WIDGET_BROKEN, WidgetReport};
-use model::{CheckId, Outcome, Report, Severity};
+use contract::rule_id;
+use model::{CheckId, Outcome, Report, Severity, WIDGET_BROKEN, WidgetReport};
 
 use super::{Location, Run};
 use crate::exit;

@@ -2,8 +2,8 @@
 
 pub(crate) mod text;
 
+use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
-use api_types::internal::GateDetail;
 use clap::ValueEnum;
 use serde::Serialize;
 

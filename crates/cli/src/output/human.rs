@@ -1,8 +1,8 @@
 //! Terminal output for a run: the report that determines the exit status, then the summary of the
 //! series.
 
-use model::internal::{WidgetReport, WidgetState};
-use probe::internal::ignored_proxy_variable;
+use model::{WidgetReport, WidgetState};
+use probe::ignored_proxy_variable;
 
 use super::Run;
 use crate::human;

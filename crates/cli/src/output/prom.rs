@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 
 use model::report::Certificate;
 use model::{Outcome, Report};
-pub(super) use telemetry::internal::label_value as label;
-use telemetry::internal::seconds;
+pub(super) use telemetry::label_value as label;
+use telemetry::seconds;
 
 use super::Run;
 

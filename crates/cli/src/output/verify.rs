@@ -2,7 +2,7 @@
 
 mod printer;
 
-use api_types::internal::GateDetail;
+use api_types::GateDetail;
 use model::monitor::FieldChange;
 use serde::Serialize;
 use serde_json::{Value, json};

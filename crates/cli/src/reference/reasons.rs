@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use model::internal::next_step;
-use model::{Class, Reason};
+use model::{Class, Reason, next_step};
 use settings::reference::hold;
 
 /// Returns the doc comment of a reason in `source`, as one line.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mcp::internal::QuotaLog;
+use mcp::QuotaLog;
 use model::report::StepReport;
 use model::{Outcome, Reason, Report, Step};
 

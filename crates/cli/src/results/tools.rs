@@ -1,11 +1,9 @@
 //! What a probe learned about the server's tools and their results.
 
 use mcp::Listing;
-use model::Step;
 use model::expect::Assertion;
-use model::internal::{ErrorResult, ResultPreview, ToolChoice, slow_call};
-use probe::Survey;
-use probe::internal::CallResults;
+use model::{ErrorResult, ResultPreview, Step, ToolChoice, slow_call};
+use probe::{CallResults, Survey};
 use schemars::JsonSchema;
 use serde::Serialize;
 

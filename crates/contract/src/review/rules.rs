@@ -1,6 +1,6 @@
 //! The rules, grouped by kind of defect, with one for each application that rejects it.
 
-use model::internal::ToolFinding;
+use model::ToolFinding;
 
 use model::{Application, MonitorOptions, Severity};
 use serde_json::Value;

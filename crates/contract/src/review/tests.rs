@@ -259,7 +259,7 @@ fn a_finding_states_the_cause_then_the_effect() {
     let new = list(&[tool("a", &json!({ "type": "array" }))]);
     let drift = diff_with_findings(&list(&[]), &new, &MonitorOptions::default());
     assert_eq!(
-        model::internal::change(&drift.changes[0]),
+        model::change(&drift.changes[0]),
         "a, input p: the schema is an array without `items` (add it), so VS Code fails every \
          request that includes the tool"
     );

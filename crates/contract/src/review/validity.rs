@@ -1,6 +1,6 @@
 //! The rules that validate an input schema against an application's meta-schema.
 
-use model::internal::Draft;
+use model::Draft;
 use model::text::line;
 use serde_json::Value;
 

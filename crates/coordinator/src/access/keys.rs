@@ -9,7 +9,7 @@ mod scope;
 
 use std::sync::Arc;
 
-use alerting::internal::DatedKey;
+use alerting::DatedKey;
 use store::{DynStore, Kind, Store as _, StoreError};
 
 use super::callers::Access;

@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use store::internal::SESSIONS;
-use store::{DynStore, Store as _, StoreError, Transaction};
+use store::{DynStore, SESSIONS, Store as _, StoreError, Transaction};
 
 use super::keys::KeyProof;
 use crate::base::token_hash::{self, NoRandomness};

@@ -5,8 +5,7 @@ pub(crate) mod settings;
 
 use std::time::Duration;
 
-use auth::Net;
-use auth::internal::{LoginSecret, OpenIdError, RelyingParty};
+use auth::{LoginSecret, Net, OpenIdError, RelyingParty};
 use dial::Dialer;
 use serde_json::Value;
 use store::DynStore;

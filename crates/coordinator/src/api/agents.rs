@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use api_types::Time;
 use api_types::agents::{Agent, AgentActivity, AgentList, AgentListDetail, AgentState, Upgrades};
-use api_types::internal::HostFault;
+use api_types::{HostFault, Time};
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api_types::internal::ChangeList;
+use api_types::ChangeList;
 use axum::extract::State;
 use axum::{Extension, Json};
 use http::StatusCode;

@@ -1,9 +1,8 @@
 //! Keeps what a restricted key writes into its own monitors from reaching any other monitor.
 
-use api_types::internal::AliasKind;
-use model::internal::keep_url_secrets;
+use api_types::AliasKind;
 use model::monitor::FieldError;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorId, MonitorSpec, keep_url_secrets};
 use store::Store as _;
 
 use super::keys::Caller;

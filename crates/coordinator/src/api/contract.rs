@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::contract::{
     AgentGroup, ApprovalRequest, Contract, ContractAgent, ContractDrift, Pin, ToolList,
     ToolListRegions,
 };
-use api_types::internal::ReviewedContract;
+use api_types::{ReviewedContract, Time};
 use axum::extract::{Extension, FromRequestParts, Path, State};
 use axum::response::{IntoResponse as _, Response};
 use contract::{Group, Lock, Pinned, Standing};

@@ -4,8 +4,7 @@ mod request;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::Time;
-use api_types::internal::{DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection};
+use api_types::{DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection, Time};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api_types::deploys::{DeployDetail, DeployList, DeployRequest};
 use api_types::gates::{GateOverrideRequest, GateRequest};
-use api_types::internal::{GateDetail, GateDetailList};
+use api_types::{GateDetail, GateDetailList};
 use axum::Extension;
 use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse as _, Response};

@@ -1,16 +1,15 @@
 //! The handler that pages through a monitor's stored probe results.
 
-use api_types::Time;
 use api_types::evidence::{EvidencePage, EvidenceRecord, PhaseTiming};
-use api_types::internal::RetainedEvidence;
+use api_types::{RetainedEvidence, Time};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use jiff::tz::TimeZone;
 use model::TraceId;
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{EvidenceKey, History as _, Kept, PIECE_MS};
 
 use super::Shared;

@@ -8,11 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use api_types::Time;
 use api_types::history::{
     History, HistoryCount, HistoryLatency, HistoryPhase, HistoryPoint, HistorySummary,
 };
-use api_types::internal::{AddedField, ObservedHistory, ToolHistory};
+use api_types::{AddedField, ObservedHistory, Time, ToolHistory};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};

@@ -7,16 +7,16 @@ use api_types::failures::{IncidentDetail, NewFalseAlarm};
 use api_types::incidents::{
     Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
-use api_types::internal::{AddedField, set_incident_place};
 use api_types::status_pages::NoteCorrection;
-use assessment::internal::incident_place;
+use api_types::{AddedField, set_incident_place};
+use assessment::incident_place;
 use axum::Extension;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, Path, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http_body::Body as _;
-use incident::internal::Author;
+use incident::Author;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -1,14 +1,12 @@
 //! Handlers that list, register, pause and delete monitors.
 
-use api_types::Lenient;
-use api_types::internal::AliasKind;
 use api_types::monitors::{self as wire, ManagedBy, MonitorList, MonitorRequest, PutChange};
+use api_types::{AliasKind, Lenient};
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use model::internal::hide_url_secrets;
 use model::monitor::FieldError;
-use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
+use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions, hide_url_secrets};
 use serde_json::json;
 use store::Store as _;
 

@@ -7,11 +7,10 @@ use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 use axum::Extension;
 use axum::extract::State;
 use http::StatusCode;
-use model::internal::response::is_captured;
-use model::internal::{Usage, affects_result};
 use model::monitor::{FieldError, Timeout};
 use model::period::Period;
-use model::{Monitor, MonitorSpec};
+use model::response::is_captured;
+use model::{Monitor, MonitorSpec, Usage, affects_result};
 use store::{DynStore, Store as _};
 
 use super::Shared;

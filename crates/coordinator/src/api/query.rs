@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::internal::DateOrTime;
+use api_types::DateOrTime;
 use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;

@@ -3,7 +3,7 @@
 use api_types::recipients::Recipients;
 use axum::Json;
 use axum::extract::{Extension, State};
-use notify::internal::report as recipient_report;
+use notify::report as recipient_report;
 
 use super::Shared;
 use super::keys::Caller;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use http::header;
-use model::internal::UrlSecrets;
+use model::UrlSecrets;
 use serde_json::{Map, Value};
 
 use super::problem::Problem;

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::health::DescribedSettings;
-use api_types::internal::{MonitorReport, PastStatus, UptimeReport, time_zone};
+use api_types::{MonitorReport, PastStatus, Time, UptimeReport, time_zone};
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};

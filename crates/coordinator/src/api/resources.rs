@@ -13,8 +13,9 @@ use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, StatusCode, header};
 use model::monitor::FieldError;
-use resource::internal::{OptionSet, Options};
-use resource::{Action, Batch, Effect, Kind, Put, Reason, Rejection, Resource, Spec};
+use resource::{
+    Action, Batch, Effect, Kind, OptionSet, Options, Put, Reason, Rejection, Resource, Spec,
+};
 use serde_json::{Map, Value, json};
 use store::Store as _;
 

@@ -1,7 +1,7 @@
 //! Repeats a monitor's login for a client with a browser. The coordinator makes every other request,
 //! so the login has the monitor's certificates and OAuth client, which the API never returns.
 
-use api_types::internal::{SavedServerLogin, ServerLogin, ServerLoginCallback, ServerLoginRequest};
+use api_types::{SavedServerLogin, ServerLogin, ServerLoginCallback, ServerLoginRequest};
 use axum::Extension;
 use axum::extract::State;
 use http::{HeaderMap, StatusCode, Uri};

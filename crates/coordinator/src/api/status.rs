@@ -3,15 +3,13 @@
 mod explanation;
 mod ignored;
 
-use api_types::internal::{FailingShare, StatusDetail};
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Witnesses};
-use api_types::{Lenient, Time};
+use api_types::{FailingShare, Lenient, StatusDetail, Time};
 use axum::Json;
 use axum::extract::State;
-use model::Monitor;
-use model::internal::WidgetReport;
 use model::monitor::OutageRule;
 use model::verdict::Flag;
+use model::{Monitor, WidgetReport};
 use store::Store as _;
 use verdict::transition::Share;
 

@@ -1,15 +1,14 @@
 //! Reports what status pages currently show, and removes the history of their former monitors.
 
-use api_types::FieldError;
 use api_types::incidents::Incident;
-use api_types::internal::ObservedPage;
 use api_types::status_pages::{ChangedIncident, ComponentStatus, PublicState, StatusPageStatus};
+use api_types::{FieldError, ObservedPage};
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use http::StatusCode;
 use resource::StatusPageSpec;
-use status_page::internal::observed as observed_share;
+use status_page::observed as observed_share;
 
 use super::Shared;
 use super::problem::{Id, Problem};

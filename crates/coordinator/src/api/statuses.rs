@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use api_types::Time;
-use api_types::internal::{StatusDetail, only_checks};
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
+use api_types::{StatusDetail, Time, only_checks};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};

@@ -1,14 +1,13 @@
 //! The handler that lists the changes of a monitor's verdict.
 
-use api_types::Time;
-use api_types::internal::AddedField;
 use api_types::status::TraceComparison;
 use api_types::transitions::{Evidence, EvidenceGroup, FailingVote, Transition, TransitionList};
+use api_types::{AddedField, Time};
 use axum::Json;
 use axum::extract::State;
 use serde_json::{Value, json};
 use store::Store as _;
-use verdict::internal::remove_private;
+use verdict::remove_private;
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};

@@ -1,12 +1,11 @@
 //! Tries an edit of a monitor with its stored credential, without saving it.
 
-use api_types::internal::MonitorTrial;
+use api_types::MonitorTrial;
 use axum::Extension;
 use axum::extract::State;
 use http::StatusCode;
-use model::MonitorDefinition;
-use model::internal::affects_result;
 use model::monitor::FieldError;
+use model::{MonitorDefinition, affects_result};
 use store::Store as _;
 
 use super::Shared;

@@ -11,8 +11,6 @@ use std::time::Instant;
 
 use model::verdict::Verdict;
 use prost::Message as _;
-use rpc::internal::recode;
-use rpc::internal::v1::EvidenceFrame;
 use rpc::v1;
 use store::{DynStore, MemoryStore, Position, Store as _, StoreError};
 use verdict::Witness;
@@ -190,6 +188,7 @@ impl Intake {
                 .map(|(lane, applied)| lane_state(*lane, applied))
                 .collect(),
             credit_records: rpc::limits::CREDIT_RECORDS,
+            accepts_window_parts: false,
         };
         let session = Session {
             agent,
@@ -234,7 +233,6 @@ impl Intake {
         };
         let mut ack = v1::ReportAck::default();
         let mut last = 0;
-        let frame: EvidenceFrame = recode(&frame);
         for slice in frame.slices {
             let applied =
                 self.ledger

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::{StoreAlarm, StoreHealth};
+use alerting::{StoreAlarm, StoreHealth};
 use model::verdict::Verdict;
 use notify::outbox::Dispatch;
 use notify::{Attempt, Sender};

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use store_rocksdb::OpenError;
-use store_rocksdb::internal::{CHECKPOINT_DAYS, Upgrade, expire_checkpoint};
+use store_rocksdb::{CHECKPOINT_DAYS, OpenError, Upgrade, expire_checkpoint};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 

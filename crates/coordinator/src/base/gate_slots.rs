@@ -1,3 +1,3 @@
 //! Slot numbers of the faster schedule that a deploy gate requests. Agents read them too.
 
-pub(crate) use schedule::internal::{is_extra, mark, regular_interval};
+pub(crate) use schedule::{is_extra, mark, regular_interval};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::ByPhase;
+use api_types::ByPhase;
 use model::{Outcome, Phase, Reason, Step};
 use rpc::convert::{self, ConvertError};
-use rpc::internal::v1;
+use rpc::v1;
 use window::{Latencies, Rollup, Samples};
 
 /// What a latency window measures.

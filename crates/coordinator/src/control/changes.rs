@@ -10,8 +10,7 @@ mod tests;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use api_types::Time;
-use api_types::internal::Change;
+use api_types::{Change, Time};
 use model::verdict::Verdict;
 use store::{DynStore, FeedEntry, FeedPosition, Store as _, StoreError};
 use tokio::sync::{Semaphore, watch};

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use model::MonitorId;
 use parking_lot::Mutex;
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use verdict::Ms;

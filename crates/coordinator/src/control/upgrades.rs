@@ -7,7 +7,7 @@ use std::sync::Arc;
 use schedule::Candidate;
 use schedule::upgrade::{Watched, advise};
 use store::{DynStore, StoreError};
-use verdict::internal::removes_vote;
+use verdict::removes_vote;
 
 use crate::fleet::connections::Fleet;
 use crate::fleet::contacts::{self, Contact};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use verdict::internal::removes_vote;
+use verdict::removes_vote;
 
 use crate::fleet::connections::Fleet;
 use crate::status::reader::StatusReader;

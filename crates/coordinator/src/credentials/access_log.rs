@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use assessment::internal::{Credential, IssuerChange};
+use assessment::{Credential, IssuerChange};
 use auth::renewal::Ms;
 use model::credential::CredentialState;
 use model::monitor::Grant;
 use model::{Monitor, MonitorId, MonitorSpec, Reason};
-use verdict::internal::ISSUER_TOLERANCE;
+use verdict::ISSUER_TOLERANCE;
 
 use super::Credentials;
 use super::entry::Entry;
@@ -355,7 +355,7 @@ impl Credentials {
 
 #[cfg(test)]
 mod tests {
-    use assessment::internal::{Access, Alert, Answer, Assessment};
+    use assessment::{Access, Alert, Answer, Assessment};
     use auth::renewal::{Record, Trouble};
     use model::verdict::Verdict;
     use serde_json::{Value, json};
@@ -446,7 +446,7 @@ mod tests {
         let limit = Some(Reason::RateLimited);
         let rejected = Some("auth_token_rejected");
         let limited = assess(limit, Verdict::AuthWalled, rejected);
-        let headline = limited.headline("", assessment::internal::Number::Singular);
+        let headline = limited.headline("", assessment::Number::Singular);
         assert!(headline.contains("429"), "{headline}");
         assert!(limited.remark().unwrap().contains("rate limit"));
         assert_eq!(limited.response().alert, Alert::Warning);
@@ -454,7 +454,7 @@ mod tests {
         let other = assess(Some(Reason::AuthServerDown), Verdict::AuthWalled, rejected);
         assert!(
             !other
-                .headline("", assessment::internal::Number::Singular)
+                .headline("", assessment::Number::Singular)
                 .contains("429")
         );
         for (verdict, reason) in [

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use rpc::internal::v1::ScheduleItem;
+use rpc::v1::ScheduleItem;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
@@ -238,7 +238,7 @@ fn has_secrets(item: &ScheduleItem) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rpc::internal::v1::{ClientCertificate, Header, ProbeSpec};
+    use rpc::v1::{ClientCertificate, Header, ProbeSpec};
     use store::MemoryStore;
 
     fn item(monitor: &str, probe: ProbeSpec) -> ScheduleItem {

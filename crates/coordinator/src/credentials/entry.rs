@@ -1,8 +1,7 @@
 //! The stored form of a credential, and the API request that replaces one.
 
-use auth::Secret;
-use auth::internal::LoginEnd;
 use auth::renewal::{Access, Record, Refused, Trouble};
+use auth::{LoginEnd, Secret};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::monitor::{Authorization, Secret as SpecSecret};
 use model::{MonitorSpec, Reason};

@@ -2,8 +2,7 @@
 
 use std::panic::AssertUnwindSafe;
 
-use auth::internal::LoginEnd;
-use auth::{Refusal, Secret, Token};
+use auth::{LoginEnd, Refusal, Secret, Token};
 use futures_util::FutureExt as _;
 use model::{MonitorId, Reason};
 

@@ -1,7 +1,6 @@
 //! One check of a monitor's authorization server between token requests.
 
-use auth::Net;
-use auth::internal::TokenEndpoint;
+use auth::{Net, TokenEndpoint};
 use model::{Class, Reason};
 
 use super::challenge::challenge;

@@ -1,6 +1,6 @@
 //! Reports when a person's login has ended, and when it has just been renewed.
 
-use alerting::internal::Logins;
+use alerting::Logins;
 use auth::renewal::Ms;
 use model::monitor::Grant;
 use model::{Monitor, MonitorId, MonitorSpec};

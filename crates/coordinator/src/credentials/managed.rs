@@ -1,12 +1,11 @@
 //! The renewer's state for one credential.
 
-use assessment::internal::IssuerChange;
-use auth::internal::{LoginEnd, TokenEndpoint};
+use assessment::IssuerChange;
 use auth::renewal::{Ms, Renewal};
-use auth::{Authorizer, IssuerPin, Token, is_same_issuer, shown_issuer};
+use auth::{Authorizer, IssuerPin, LoginEnd, Token, TokenEndpoint, is_same_issuer, shown_issuer};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::{Monitor, Reason};
-use rpc::internal::issuer_host;
+use rpc::issuer_host;
 
 use super::entry::Entry;
 use super::lapses::Lapses;

@@ -2,8 +2,7 @@
 
 use auth::renewal::Ms;
 use model::MonitorId;
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 
 use super::Credentials;
 use super::access_log::TOKEN_DELIVERY;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use auth::internal::{LoginEnd, UserTokens, failure_cause, is_upstream_failure, may_error_pass};
 use auth::renewal::{Access, Ms, Record};
 use auth::{
-    AssertionOptions, Authorizer, Challenge, Client, Credential, Home, KeyCertificate, Net, Proof,
-    Refusal, Secret, SigningKey, Token, Way,
+    AssertionOptions, Authorizer, Challenge, Client, Credential, Home, KeyCertificate, LoginEnd,
+    Net, Proof, Refusal, Secret, SigningKey, Token, UserTokens, Way, failure_cause,
+    is_upstream_failure, may_error_pass,
 };
 use dial::{Dialer, Origin};
 use http::HeaderValue;

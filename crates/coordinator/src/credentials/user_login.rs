@@ -1,9 +1,8 @@
 //! Runs the authorization code flow for a person who logs in to a monitor's server.
 
-use api_types::internal::{CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK};
-use auth::internal::{LoginError, Remedy, UserTokens, begin_login};
+use api_types::{CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK};
 use auth::login::{self, Login, Request};
-use auth::{Challenge, Home, Net, Refusal};
+use auth::{Challenge, Home, LoginError, Net, Refusal, Remedy, UserTokens, begin_login};
 use dial::Dialer;
 use model::report::AuthStep;
 use model::{Monitor, MonitorSpec, Reason};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use deploy_gate::internal::{Baseline, BaselineReader, PastProbe, Watch};
+use deploy_gate::{Baseline, BaselineReader, PastProbe, Watch};
 use model::{Application, MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use store::StoreError;

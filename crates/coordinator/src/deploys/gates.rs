@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateOverrideRequest};
-use api_types::internal::{GateDetail, GateDetailList};
-use deploy_gate::internal::History;
+use api_types::{GateDetail, GateDetailList, Time};
+use deploy_gate::History;
 use model::MonitorId;
 use model::monitor::GateSpec;
 use notify::Event;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::deploys::{Deploy, DeployKind, DeployList, DeployRequest, DeployResult};
-use deploy_gate::internal::{marker_key, update_marker};
+use deploy_gate::{marker_key, update_marker};
 use model::MonitorId;
 use model::monitor::FieldError;
 use notify::Event;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use api_types::failures::IncidentFailure;
-use assessment::internal::is_serving;
-use contract::internal::breaking_since;
-use deploy_gate::internal::{AgentState, History, Interruption, Observation, Watch};
+use assessment::is_serving;
+use contract::breaking_since;
+use deploy_gate::{AgentState, History, Interruption, Observation, Watch};
 use model::verdict::{Fault, Verdict};
 use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};

@@ -11,10 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api_types::gate_evidence::ConditionState;
-use dial::internal::EgressProxy;
-use dial::{Dialer, Origin};
-use fetch::internal::reason as failure_reason;
-use fetch::{CachedConnection, Fetch, fetch_over};
+use dial::{Dialer, EgressProxy, Origin};
+use fetch::{CachedConnection, Fetch, fetch_over, reason as failure_reason};
 use http::{Method, StatusCode};
 use model::Reason;
 use model::monitor::PromqlSpec;

@@ -283,10 +283,9 @@ fn place_of(index_id: &str) -> Option<Place> {
 
 #[cfg(test)]
 mod tests {
-    use api_types::Time;
     use api_types::deploys::Deploy;
     use api_types::gates::Gate;
-    use api_types::internal::GateDetail;
+    use api_types::{GateDetail, Time};
     use store::MemoryStore;
 
     use super::*;

@@ -1,13 +1,13 @@
 //! Collects the facts that decide whether a refusal pages and rolls back a deploy. The rules are in
 //! [`assessment`].
 
-use alerting::internal::BlockedAddress;
+use alerting::BlockedAddress;
 use api_types::deploys::DeployKind;
-use assessment::internal::{
+use assessment::{
     AFTER_DEPLOY, Access, Answer, Downtime, LATE_DEPLOY, access, first_denial, first_failure,
     needs_history, shows_success,
 };
-use incident::internal::Known;
+use incident::Known;
 use model::{Monitor, MonitorId, Outcome};
 use store::StoreError;
 use verdict::{Ms, Transition};

@@ -1,9 +1,9 @@
 //! Finds the gate that answers a repeated request.
 
+use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
 use api_types::gates::GateRequest;
-use api_types::internal::GateDetail;
-use deploy_gate::internal::{Present, Repeat, gate_key};
+use deploy_gate::{Present, Repeat, gate_key};
 use model::verdict::Verdict;
 use model::{MonitorId, Outcome};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use api_types::internal::GateDetail;
-use deploy_gate::internal::Watch;
+use api_types::GateDetail;
+use deploy_gate::Watch;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use model::MonitorId;

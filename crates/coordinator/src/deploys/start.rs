@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_types::GateDetail;
 use api_types::gates::{Gate, GateRequest};
-use api_types::internal::GateDetail;
-use assessment::internal::excluded_agents;
-use deploy_gate::internal::{History, NotRunning, Watch};
+use assessment::excluded_agents;
+use deploy_gate::{History, NotRunning, Watch};
 use model::monitor::GateSpec;
 use model::{MonitorId, Period};
 use store::Store as _;

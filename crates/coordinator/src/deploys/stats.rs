@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use store::{DynStore, StoreError};
-use verdict::internal::MAX_DEPLOY_DURATION;
+use verdict::MAX_DEPLOY_DURATION;
 
 use super::records::{Record as _, Records};
 use super::{Deploys, now_ms};

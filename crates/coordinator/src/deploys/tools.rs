@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use contract::Standing;
-use contract::internal::breaking_since;
-use deploy_gate::internal::{BreakingChange, Watch};
+use contract::{Standing, breaking_since};
+use deploy_gate::{BreakingChange, Watch};
 use model::contract::ChangeClass;
 use model::monitor::WarningKind;
 use store::StoreError;

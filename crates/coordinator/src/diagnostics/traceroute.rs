@@ -25,14 +25,12 @@ use model::MonitorId;
 use model::trace::Trace;
 use model::verdict::Verdict;
 use parking_lot::{Mutex, MutexGuard};
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use serde::{Deserialize, Serialize};
 use store::{DynStore, StoreError};
 use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
-use verdict::Ms;
-use verdict::internal::{Symptom, is_path_finding};
+use verdict::{Ms, Symptom, is_path_finding};
 
 pub(crate) use self::selection::may_be_network_problem;
 use crate::base::sync::WriteLock;

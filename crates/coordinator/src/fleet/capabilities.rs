@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use model::internal::agent_capabilities;
+use model::agent_capabilities;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, StoreError};
 

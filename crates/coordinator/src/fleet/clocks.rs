@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use verdict::internal::clocks_agree;
+use verdict::clocks_agree;
 
 use super::connections::Fleet;
 use crate::identity::roster::Location;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use rpc::internal::v1::watch_response::Message;
-use rpc::internal::{unknown_options, v1};
+use rpc::v1::watch_response::Message;
+use rpc::{unknown_options, v1};
 use tokio::sync::mpsc;
 
 /// Maximum number of commands queued for a slow agent. Further commands are dropped. Dropped

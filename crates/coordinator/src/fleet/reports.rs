@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use api_types::internal::HostFault;
+use api_types::HostFault;
 use dial::Allow;
 use model::Monitor;
 use parking_lot::Mutex;
-use rpc::internal::v1;
-use verdict::internal::clocks_agree;
+use rpc::v1;
+use verdict::clocks_agree;
 
 use super::copies::Processes;
 

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use store::Position;
 use tokio::sync::{mpsc, watch};
 use tonic::Status;

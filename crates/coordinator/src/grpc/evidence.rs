@@ -5,9 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::Stream;
-use rpc::internal::v1;
-use rpc::internal::v1::evidence_service_server::EvidenceService;
-use rpc::limits;
+use rpc::v1::evidence_service_server::EvidenceService;
+use rpc::{limits, v1};
 use store::{Store as _, StoreError};
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
-use rpc::internal::v1;
+use rpc::v1;
 use store::DynStore;
 use tokio_util::sync::CancellationToken;
 

@@ -12,10 +12,9 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use prost::Message as _;
-use rpc::internal::v1;
-use rpc::internal::v1::schedule_service_server::ScheduleService;
-use rpc::internal::v1::watch_request::Message;
-use rpc::limits;
+use rpc::v1::schedule_service_server::ScheduleService;
+use rpc::v1::watch_request::Message;
+use rpc::{limits, v1};
 use store::Store as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};

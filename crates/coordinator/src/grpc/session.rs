@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use tokio::sync::watch;
 use tonic::Status;
 

@@ -3,12 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use assessment::internal::Grade;
+use assessment::Grade;
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::Ms;
-use verdict::internal::AccessHistory;
-use window::internal::uptime;
-use window::{Counted, MissedReason, Rollup};
+use verdict::{AccessHistory, Ms};
+use window::{Counted, MissedReason, Rollup, uptime};
 
 use crate::credentials::lapses::Lapses;
 

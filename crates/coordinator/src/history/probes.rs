@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use api_types::internal::ByPhase;
-use model::internal::WidgetReport;
-use model::{MonitorId, Outcome};
+use api_types::ByPhase;
+use model::{MonitorId, Outcome, WidgetReport};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{NOT_CHECKED, convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{NOT_CHECKED, convert, v1};
 use serde::{Deserialize, Serialize};
 use store::{
     DynStore, EvidenceKey, History as _, Kept, PIECE_MS, Position, Provenance, StoreError,

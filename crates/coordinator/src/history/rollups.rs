@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use rpc::internal::v1;
+use rpc::v1;
 use store::{DynStore, EvidenceKey, History as _, Position, StoreError};
-use verdict::internal::Examination;
+use verdict::Examination;
 use window::Level;
 
 use crate::history::aging;

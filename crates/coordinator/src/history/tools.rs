@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use api_types::Time;
-use api_types::internal::{ToolHistory, ToolPercentiles, ToolPeriods};
+use api_types::{Time, ToolHistory, ToolPercentiles, ToolPeriods};
 use model::MonitorId;
 use store::{DynStore, PIECE_MS, StoreError};
 use window::Fold;

@@ -6,7 +6,7 @@ mod membership;
 
 use std::collections::BTreeMap;
 
-use api_types::internal::numbered;
+use api_types::numbered;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError};
 

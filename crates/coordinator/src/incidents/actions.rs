@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alerting::internal::Facts as _;
+use alerting::Facts as _;
 use api_types::incidents::{
     Incident, IncidentAction, IncidentKind, IncidentResolution, IncidentSeverity, NewIncident,
     NewNote,
 };
-use incident::internal::{Author, Engine, RevisionError};
-use incident::{Manual, Ms, Note, Subject};
+use incident::{Author, Engine, Manual, Ms, Note, RevisionError, Subject};
 use model::monitor::{FieldError, WarningKind};
 use store::{StoreError, Transaction};
 

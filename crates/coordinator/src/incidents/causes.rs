@@ -1,13 +1,11 @@
 //! Names the causes that only the latest probes and the agents' settings show.
 
-use api_types::internal::ToolLatency;
+use api_types::ToolLatency;
 use api_types::member_facts::AddressChange;
-use assessment::internal::{Access, Assessment, Credential, Lockout};
-use model::internal::login;
+use assessment::{Access, Assessment, Credential, Lockout};
 use model::verdict::Verdict;
-use model::{Monitor, Reason};
-use verdict::Transition;
-use verdict::internal::VerdictCause;
+use model::{Monitor, Reason, login};
+use verdict::{Transition, VerdictCause};
 
 use super::{Incidents, Sources};
 use crate::monitors::warnings::agents::{Watcher, obstacles};

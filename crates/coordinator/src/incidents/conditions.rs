@@ -1,6 +1,6 @@
 //! Finds the problems of the mesh itself.
 
-use alerting::internal::{AgentState, Findings, Hosts, PeerPath, warning};
+use alerting::{AgentState, Findings, Hosts, PeerPath, warning};
 use api_types::incidents::IncidentKind;
 use incident::{Ms, Signal};
 

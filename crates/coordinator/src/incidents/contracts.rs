@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alerting::internal::{Behind, ToolChange, ToolList};
-use contract::internal::{SAMPLE_INTERVAL_MS, sample_of};
+use alerting::{Behind, ToolChange, ToolList};
+use contract::{SAMPLE_INTERVAL_MS, sample_of};
 use incident::Ms;
 use model::contract::{ChangeClass, Drift};
 use model::{MonitorId, MonitorOptions};
@@ -351,7 +351,7 @@ mod tests {
         let mut options = MonitorOptions::default();
         options.ignore_tools.push("beta_*".to_owned());
         let mut tracked = Standing::default();
-        contract::internal::set_sampled(&mut tracked, true);
+        contract::set_sampled(&mut tracked, true);
         see(&mut tracked, "pin", 0, true);
         see(&mut tracked, "sample", 60, true);
         assert_eq!(sample_at(&tracked, &options, 60), None);

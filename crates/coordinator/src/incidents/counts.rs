@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use incident::internal::Engine;
-use incident::{Header, Ms};
+use incident::{Engine, Header, Ms};
 
 use super::WarningLabels;
 

@@ -1,10 +1,9 @@
 //! Warns about damage to the embedded store's write-ahead log, until a person resolves the warning.
 
-use alerting::internal::DamagedLog;
-use incident::Ms;
-use incident::internal::Engine;
+use alerting::DamagedLog;
+use incident::{Engine, Ms};
 #[cfg(feature = "rocksdb")]
-use store_rocksdb::internal::DamagedLog as Report;
+use store_rocksdb::DamagedLog as Report;
 
 /// The damage that was unresolved when the coordinator started, and still is.
 #[derive(Debug, Default)]

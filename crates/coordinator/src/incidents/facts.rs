@@ -3,22 +3,19 @@
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 
-use alerting::internal::{Diagnosis, Facts, MonitorState};
+use alerting::{Diagnosis, Facts, MonitorState};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
 use api_types::rollout::Rollout;
-use assessment::internal::Upgrade;
-use incident::internal::Known;
-use incident::{MonitorInfo, Ms, Record};
+use assessment::Upgrade;
+use incident::{Known, MonitorInfo, Ms, Record};
 use model::verdict::Verdict;
 use model::{Monitor, MonitorId, Outcome};
 use store::{Store as _, StoreError};
-use verdict::Transition;
-use verdict::internal::RuleId;
+use verdict::{RuleId, Transition};
 
-use super::Sources;
-use super::{Incidents, rows};
+use super::{Incidents, Sources, rows};
 use crate::access::audit::edits::EditKind;
 use crate::base::clock::duration_ms;
 use crate::control::transitions;

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{Incident, IncidentKind, MemberState};
-use incident::internal::{Affected, Engine};
-use model::internal::response::probe_command;
+use incident::{Affected, Engine};
+use model::response::probe_command;
 use store::{Store as _, StoreError, Transaction};
 
 use self::kept::Kept;

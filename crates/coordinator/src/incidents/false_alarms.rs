@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use alerting::internal::MAX_LEAD_IN;
+use alerting::MAX_LEAD_IN;
 use api_types::Time;
 use api_types::failures::FalseAlarm;
 use api_types::incidents::{Incident, MemberState, NewNote};
-use incident::internal::Author;
-use incident::{MINUTE, Ms};
+use incident::{Author, MINUTE, Ms};
 use record::failing_periods;
 use serde::{Deserialize, Serialize};
 use store::{Store as _, StoreError, Transaction};

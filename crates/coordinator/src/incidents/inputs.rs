@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alerting::internal::{Expiries, Inputs, NetworkState, ResultState, ToolList, WidgetCheck};
-use assessment::internal::Concern;
-use incident::Subject;
-use incident::internal::Topic;
-use model::internal::WidgetReport;
+use alerting::{Expiries, Inputs, NetworkState, ResultState, ToolList, WidgetCheck};
+use assessment::Concern;
+use incident::{Subject, Topic};
+use model::WidgetReport;
 
 use super::Sources;
 use crate::status::summaries::{Row, Summaries};

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use api_types::highest_severity;
 use api_types::incidents::{Incident, IncidentKind, IncidentSeverity};
-use api_types::internal::highest_severity;
-use assessment::internal::first_failure;
+use assessment::first_failure;
 use incident::{MINUTE, Ms};
 use store::{StoreError, Transaction};
 use verdict::Transition;

@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
-use assessment::internal::{incident_place, sides, uplink_agent};
-use incident::internal::Topic;
+use assessment::{incident_place, sides, uplink_agent};
+use incident::Topic;
 use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
-use verdict::Ms;
-use verdict::internal::Symptom;
+use verdict::{Ms, Symptom};
 
 use super::Incidents;
 use crate::diagnostics::traceroute::{self, TransitionTraces};

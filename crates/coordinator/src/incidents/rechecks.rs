@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use incident::internal::Engine;
-use incident::{MINUTE, Ms};
+use incident::{Engine, MINUTE, Ms};
 use model::regional::RegionalProbe;
 use model::{CheckId, MonitorId, Outcome, Reason, Report};
 

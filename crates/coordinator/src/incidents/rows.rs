@@ -1,13 +1,12 @@
 //! Stores incidents as small rows, with indexes for listing.
 
 use api_types::incidents::{IncidentKind, IncidentState};
-use incident::internal::{Engine, member_name};
-use incident::{Entry, Header, Member, Ms, Record, Subject, Track, Write};
+use incident::{Engine, Entry, Header, Member, Ms, Record, Subject, Track, Write, member_name};
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
 
-use crate::base::table::{Entries, Table};
-use crate::base::table::{OnCorrupt::Skip, read_or_empty};
+use crate::base::table::OnCorrupt::Skip;
+use crate::base::table::{Entries, Table, read_or_empty};
 
 /// Holds the next three tables, so that one scan reads a whole incident.
 const ROWS: Collection = Collection::named("incidents");

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use alerting::internal::RoutedIncident;
+use alerting::RoutedIncident;
+use api_types::highest_severity;
 use api_types::incidents::{Incident, IncidentSeverity};
-use api_types::internal::highest_severity;
-use incident::Ms;
-use incident::internal::MAX_SNOOZE;
+use incident::{MAX_SNOOZE, Ms};
 use store::StoreError;
 
 use super::{Filter, Incidents, Visibility, rows};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::{IncidentMember, MemberState};
 use api_types::member_facts::MemberFacts;
-use assessment::internal::{Cause, Selection};
+use assessment::{Cause, Selection};
 
 use super::Incidents;
 use crate::status::detail::{DetailRequest, MonitorDetail};

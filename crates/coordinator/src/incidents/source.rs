@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api_types::failures::IncidentDetail;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use incident::internal::Engine;
+use incident::Engine;
 use resource::ResourceSet;
 use store::{StoreError, Transaction};
 

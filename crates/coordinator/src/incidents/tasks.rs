@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use alerting::internal::{DatedKey, Findings};
-use assessment::internal::is_refusal;
+use alerting::{DatedKey, Findings};
+use assessment::is_refusal;
 use incident::{MINUTE, Ms, Observation, Subject};
 use store::{Store as _, StoreError, Transaction};
 

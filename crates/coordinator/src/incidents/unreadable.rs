@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::{Findings, UnreadableRow};
+use alerting::{Findings, UnreadableRow};
 use incident::Subject;
 use store::{Collection, DynStore, Kind, Store as _, StoreError};
 use tokio::time::Instant;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::{Findings, Sight};
+use alerting::{Findings, Sight};
 use api_types::incidents::IncidentKind;
 use incident::Subject;
 use model::verdict::Verdict;

@@ -1,7 +1,7 @@
 //! Labels the open warnings for the metrics.
 
-use alerting::internal::Trouble;
-use incident::internal::{OpenAlert, Topic};
+use alerting::Trouble;
+use incident::{OpenAlert, Topic};
 
 /// What a warning is about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -21,8 +21,8 @@ use model::MonitorId;
 use model::monitor::LANES;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{MAX_WINDOW_PARTS, v1};
+use rpc::v1::record::Kind;
+use rpc::{MAX_WINDOW_PARTS, v1};
 use verdict::Ms;
 
 use crate::base::clock::duration_ms;

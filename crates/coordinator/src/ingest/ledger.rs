@@ -18,8 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use delivery::{Applied, Refused, Span};
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use smallvec::SmallVec;
 use store::{Batch, DynStore, Position, Provenance, Store as _, StoreError};
 use tokio::sync::{Mutex, watch};

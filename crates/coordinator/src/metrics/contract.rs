@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model::ToolReview;
 use model::contract::ChangeClass;
-use model::internal::ToolReview;
 
 use super::MetricsDetail::{Full, Standard};
 use super::Result;

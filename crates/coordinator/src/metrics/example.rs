@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use api_types::agents::Disagreement;
 use api_types::health::ReplicaHealth;
-use contract::internal::review as review_tools;
+use contract::review as review_tools;
 use model::credential::{CredentialState, WallState};
-use model::internal::ToolReview;
 use model::verdict::Verdict;
-use model::{Era, Failure, Outcome, Phase, Reason, RegionState, Revision, Step, Transport};
+use model::{
+    Era, Failure, Outcome, Phase, Reason, RegionState, Revision, Step, ToolReview, Transport,
+};
 use rpc::v1::PeerPath;
 use telemetry::exposition::Format;
-use verdict::Ms;
-use verdict::internal::Symptom;
+use verdict::{Ms, Symptom};
 use window::{Latencies, Samples};
 
 use super::MetricsDetail;

@@ -1,6 +1,6 @@
 //! The latency histograms of whole probes and of their phases, and the phase gauges of regions.
 
-use api_types::internal::REGION_PHASES;
+use api_types::REGION_PHASES;
 use window::Buckets;
 
 use super::MetricsDetail::{Full, Standard};

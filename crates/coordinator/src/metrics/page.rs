@@ -4,9 +4,8 @@
 //! makes its own pass over the monitors and copies only the values that it needs, a few monitors at
 //! a time. Verdicts are the exception: they are copied once, because alerts join their families.
 
-use api_types::internal::REGION_PHASES;
-use window::Buckets;
-use window::internal::fine_bounds_us;
+use api_types::REGION_PHASES;
+use window::{Buckets, fine_bounds_us};
 
 use super::series_limits::Budget;
 use super::sink::{Bounds, Family, Sink};

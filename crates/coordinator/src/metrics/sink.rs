@@ -1,8 +1,7 @@
 //! The interface between the metric families and the formats in which they are written.
 
 use verdict::Ms;
-use window::Buckets;
-use window::internal::fine_rows;
+use window::{Buckets, fine_rows};
 
 use super::{MetricsDetail, Result};
 use crate::status::monitor_states::{Exemplars, ProbeCounter};

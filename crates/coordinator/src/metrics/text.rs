@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 use std::io;
 
-use telemetry::internal::label_value;
+use telemetry::label_value;
 use verdict::Ms;
 use window::Buckets;
 

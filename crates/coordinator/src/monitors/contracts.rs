@@ -13,8 +13,7 @@ mod storage;
 use std::sync::Arc;
 use std::time::Duration;
 
-use contract::internal::{is_sampled, set_sampled};
-use contract::{Lock, NotPinned, Surface};
+use contract::{Lock, NotPinned, Surface, is_sampled, set_sampled};
 use futures_util::future::BoxFuture;
 use model::contract::ChangeClass;
 use model::monitor::{ContractPin, FieldError};
@@ -31,8 +30,7 @@ use crate::status::monitor_states::{MonitorStates, ReceivedToolList, ToolListSou
 use crate::status::reader::Unavailable;
 pub(crate) use cache::{Comparison, ComparisonCache};
 use reviewer::Reviewer;
-use storage::NewToolList;
-use storage::delete;
+use storage::{NewToolList, delete};
 pub(crate) use storage::{load_tool_list, restore, restore_shards};
 
 /// How often contracts with missing tool lists are rechecked when nothing else changes.

@@ -15,8 +15,7 @@ use std::time::Duration;
 use api_types::health::MonitorsDir;
 use model::file::{DefinitionFile, Skipped};
 use parking_lot::{Mutex, MutexGuard};
-use resource::internal::{FullDefinition, OptionSet};
-use resource::{Action, Batch, Effect, Owner, Put};
+use resource::{Action, Batch, Effect, FullDefinition, OptionSet, Owner, Put};
 use store::DynStore;
 
 use crate::monitors::registry::{self, Registry, SyncError, SyncSummary};

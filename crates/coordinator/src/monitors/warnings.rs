@@ -5,11 +5,10 @@ pub(crate) mod addresses;
 pub(crate) mod agents;
 pub(crate) mod selection;
 
-use api_types::internal::{UNWATCHED, Unwatched};
+use api_types::{UNWATCHED, Unwatched};
 use model::monitor::{FieldError, OutageRule};
 use model::{MonitorId, MonitorSpec};
-use verdict::internal::Weakness;
-use verdict::{Panel, Witness};
+use verdict::{Panel, Weakness, Witness};
 
 use crate::monitors::maintenance;
 

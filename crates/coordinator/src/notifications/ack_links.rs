@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
-use notify::internal::{acknowledgeable, add_ack_link};
 use notify::outbox::{Dispatch, Outbox};
+use notify::{acknowledgeable, add_ack_link};
 use resource::Kind;
 use store::{DynStore, StoreError};
 use tokio::sync::OnceCell;

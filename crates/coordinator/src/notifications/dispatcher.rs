@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use notify::internal::{add_display_names, is_for_former_destination};
 use notify::outbox::Dispatch;
-use notify::{Attempt, Outcome};
+use notify::{Attempt, Outcome, add_display_names, is_for_former_destination};
 use store::StoreError;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;

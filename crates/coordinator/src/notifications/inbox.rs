@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use model::MonitorId;
-use notify::Event;
-use notify::internal::due_slowdowns;
 use notify::outbox::Subject;
+use notify::{Event, due_slowdowns};
 use serde::{Deserialize, Serialize};
 use store::{Collection, Store as _, StoreError, Transaction};
 

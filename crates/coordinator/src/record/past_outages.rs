@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use record::{Service, Timeline};
 use serde::{Deserialize, Serialize};
-use verdict::internal::past_outage;
 use verdict::transition::Said;
-use verdict::{Ms, Transition};
+use verdict::{Ms, Transition, past_outage};
 
 use super::probes::StoredProbe;
 use crate::base::table::{OnCorrupt, Table};

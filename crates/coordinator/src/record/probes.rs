@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 
-use assessment::internal::{Grade, is_own_error};
+use assessment::{Grade, is_own_error};
 use model::verdict::Fault;
 use model::{Failure, Monitor, MonitorId, Outcome, Reason};
 use prost::Message as _;
 use record::{Probe, Sighting};
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{History as _, Kept, Provenance, Store as _, StoreError};
-use verdict::Ms;
-use verdict::internal::{Canaries, HostFacts};
+use verdict::{Canaries, HostFacts, Ms};
 
 use super::Sources;
 use crate::base::gate_slots;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use alerting::internal::{PastFacts, PastProbe};
-use api_types::internal::{PastRegion, PastStatus, PastVerdict};
+use alerting::{PastFacts, PastProbe};
+use api_types::{PastRegion, PastStatus, PastVerdict};
 use model::verdict::Verdict;
 use model::{MonitorId, Outcome};
 use record::{Service, Source, Timeline};

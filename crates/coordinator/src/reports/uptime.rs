@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use api_types::Time;
-use api_types::internal::{
-    MonitorReport, RegionLatency, ReportCorrection, ReportCorrectionKind, ReportLatency,
+use api_types::{
+    MonitorReport, RegionLatency, ReportCorrection, ReportCorrectionKind, ReportLatency, Time,
 };
 use model::MonitorId;
 use record::{Correction, Service, Timeline};

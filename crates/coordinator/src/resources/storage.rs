@@ -1,7 +1,6 @@
 //! The stored form of resources. The store encrypts every entry of a named collection.
 
-use resource::internal::{OptionSet, Options};
-use resource::{Action, Effect, Kind, Resource, ResourceSet, RouteEvent, Spec};
+use resource::{Action, Effect, Kind, OptionSet, Options, Resource, ResourceSet, RouteEvent, Spec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api_types::recipients::NO_ROUTE_POINTER;
 use model::monitor::FieldError;
 use model::{Monitor, MonitorDefinition, MonitorId};
-use notify::internal::{Coverage, has_labels, is_channel_used, is_silenced, team};
+use notify::{Coverage, has_labels, is_channel_used, is_silenced, team};
 use resource::{IncidentKind, Resource, ResourceSet, RouteEvent, RouteSpec, Spec};
 
 use crate::status::summaries::{Labels, Summaries};

@@ -11,8 +11,7 @@ use parking_lot::Mutex;
 use rpc::v1;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, StoreError};
-use verdict::internal::MAX_DEPLOY_DURATION;
-use verdict::{Ms, Witness};
+use verdict::{MAX_DEPLOY_DURATION, Ms, Witness};
 
 use crate::fleet::connections::Identity;
 use crate::ingest::admission::{Admission, PreviousInterval};

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use model::{MonitorDefinition, MonitorId};
 use prost::Message as _;
-use rpc::internal::encode_probe;
-use rpc::internal::v1;
+use rpc::{encode_probe, v1};
 use store::{DynStore, Store as _, StoreError};
 
 use crate::base::gate_slots;

@@ -1,6 +1,6 @@
 //! Evaluates the burn-rate alerts of each SLO, from which incidents are opened.
 
-use alerting::internal::SloAlerts;
+use alerting::SloAlerts;
 use store::EntryValue;
 use verdict::Ms;
 

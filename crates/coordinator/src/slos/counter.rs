@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::{MAX_LEAD_IN, has_led_to_outage};
+use alerting::{MAX_LEAD_IN, has_led_to_outage};
 use slo::Period;
 use store::{EntryValue, EvidenceKey, History as _, Store as _, StoreError, Transaction};
 use tokio::time::Instant;

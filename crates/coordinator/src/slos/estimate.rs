@@ -6,13 +6,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use alerting::internal::{Origin, apply_grade, has_led_to_regional_fault};
+use alerting::{Origin, apply_grade, has_led_to_regional_fault};
 use model::{Failure, MonitorId, Outcome, Phase, Step};
-use slo::internal::estimate;
-use slo::{Counts, Criteria, Period, Probe, Witness};
+use slo::{Counts, Criteria, Period, Probe, Witness, estimate};
 use store::{History as _, Store as _, StoreError};
-use verdict::Ms;
-use verdict::internal::AccessHistory;
+use verdict::{AccessHistory, Ms};
 use window::{Counted, Distribution, Level, MissedReason, Rollup};
 
 use super::Sources;

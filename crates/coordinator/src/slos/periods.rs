@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use alerting::internal::{MAX_LEAD_IN, Origin, period};
+use alerting::{MAX_LEAD_IN, Origin, period};
 use model::MonitorId;
 use model::verdict::Verdict;
 use record::{DAY, Exclusion, Source, Span, Timeline};

@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use alerting::internal::{MAX_LEAD_IN, Origin, has_led_to_regional_fault};
+use alerting::{MAX_LEAD_IN, Origin, has_led_to_regional_fault};
 use serde::{Deserialize, Serialize};
-use slo::internal::CountedFailure;
-use slo::{BucketKey, Series};
+use slo::{BucketKey, CountedFailure, Series};
 use verdict::Ms;
 
 use super::periods::Periods;

@@ -4,16 +4,14 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use alerting::internal::{Origin, apply_grade};
+use alerting::{Origin, apply_grade};
 use model::{Outcome, Reason};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
-use slo::internal::Timing;
-use slo::{Criteria, Period, Probe, Witness};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
+use slo::{Criteria, Period, Probe, Timing, Witness};
 use store::{History as _, Kept, Position, Provenance, Store as _, StoreError};
-use verdict::Ms;
-use verdict::internal::{Canaries, HostFacts};
+use verdict::{Canaries, HostFacts, Ms};
 
 use super::Sources;
 use super::periods::Periods;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use slo::internal::{Past, Recovery};
-use slo::{BucketKey, Level};
+use slo::{BucketKey, Level, Past, Recovery};
 use store::{DynStore, EntryValue, Position, Store as _, StoreError};
 use verdict::Ms;
 

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use model::MonitorId;
-use slo::internal::{Grade, Sample, count, mark_paged};
-use slo::{Counts, Criteria, Level};
+use slo::{Counts, Criteria, Grade, Level, Sample, count, mark_paged};
 use store::{EntryValue, StoreError};
 use verdict::Ms;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use verdict::internal::AccessHistory;
+use verdict::AccessHistory;
 
 use crate::base::table::{OnCorrupt, Table};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::MonitorId;
 use parking_lot::Mutex;
-use rpc::internal::v1;
+use rpc::v1;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::Notify;

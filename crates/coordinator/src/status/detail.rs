@@ -10,18 +10,16 @@ mod slowdown;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use api_types::Time;
-use api_types::internal::{PhasePercentiles, RegionPhases, SlowRegion, ToolLatency};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::rollout::Rollout;
 use api_types::status::{self as wire, Latency, PreviousProtocol, RegionStatus, Twin};
-use assessment::internal::rollout_of;
+use api_types::{PhasePercentiles, RegionPhases, SlowRegion, Time, ToolLatency};
+use assessment::rollout_of;
 use model::{MonitorId, Outcome};
 use serde::{Deserialize, Serialize};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{AddressView, Finding, ProbedPath, UsualLatency};
 use verdict::transition::Share;
-use verdict::{Ms, Witness};
+use verdict::{AddressView, Finding, Ms, ProbedPath, UsualLatency, Witness};
 
 use super::failures::Example;
 use super::legacy;

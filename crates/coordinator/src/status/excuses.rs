@@ -4,9 +4,8 @@
 //! outcome. The record keeps the agent's facts.
 
 use model::{Failure, Outcome, Reason};
-use rpc::internal::{convert, v1};
-use verdict::Ms;
-use verdict::internal::{Canaries, ClockFacts, Durations, Excuse, HostFacts, PreviousRoute};
+use rpc::{convert, v1};
+use verdict::{Canaries, ClockFacts, Durations, Excuse, HostFacts, Ms, PreviousRoute};
 
 const INCONCLUSIVE: Outcome = Outcome::Inconclusive {
     reason: Reason::ProberInternal,

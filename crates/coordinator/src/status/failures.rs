@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::failures::IncidentFailure;
 use model::{Outcome, Reason, TraceId, text};
-use rpc::internal::v1;
-use rpc::internal::{failure_key, finding_of, response_of};
+use rpc::{failure_key, finding_of, response_of, v1};
 use serde::{Deserialize, Serialize};
 use verdict::{Ms, Seen};
 

@@ -1,6 +1,6 @@
 //! The stored [`Graces`]. They are committed together with the incidents.
 
-use alerting::internal::Graces;
+use alerting::Graces;
 use store::{DynStore, StoreError, Transaction};
 
 use crate::base::table::{OnCorrupt, Table};

@@ -1,9 +1,8 @@
 //! Parses a probe's summary for the facts that agents and replicas up to release 0.5.0 do not send
 //! as fields. The spellings here are those of these releases, and must not change.
 
-use model::Outcome;
-use model::internal::read_summary;
-use model::internal::response::{self, Captured};
+use model::response::{self, Captured};
+use model::{Outcome, read_summary};
 
 use super::probe_facts::{FailingCheck, ProbeFacts};
 

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use api_types::internal::ByPhase;
+use api_types::ByPhase;
 use model::contract::ChangeClass;
-use model::internal::ToolReview;
 use model::verdict::Verdict;
-use model::{Phase, RegionState, Step};
-use verdict::Ms;
-use verdict::internal::Symptom;
+use model::{Phase, RegionState, Step, ToolReview};
+use verdict::{Ms, Symptom};
 use window::Buckets;
 
 use super::monitor_states::{Exemplars, PhaseStatistic, ProbeCounter, Region, ServerProtocol};
@@ -121,7 +119,7 @@ pub(crate) struct Row {
     pub(crate) duration: Buckets,
     pub(crate) exemplars: Exemplars,
     pub(crate) phases: Vec<((Step, Phase), Buckets)>,
-    /// In microseconds, in the order of [`api_types::internal::REGION_PHASES`].
+    /// In microseconds, in the order of [`api_types::REGION_PHASES`].
     pub(crate) recent_phases: ByPhase<u64>,
     pub(crate) protocols: BTreeSet<ServerProtocol>,
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,

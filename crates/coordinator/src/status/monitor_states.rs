@@ -45,11 +45,10 @@ use std::time::Instant;
 
 use model::{Monitor, Outcome, RegionState};
 use parking_lot::{Mutex, MutexGuard};
-use rpc::internal::convert::{self, ConvertError};
-use rpc::internal::v1;
+use rpc::convert::{self, ConvertError};
+use rpc::v1;
 use tokio::sync::Notify;
-use verdict::internal::handle_probe_edit;
-use verdict::{AgentChange, Evaluator, Mesh, Ms, Transition};
+use verdict::{AgentChange, Evaluator, Mesh, Ms, Transition, handle_probe_edit};
 
 pub(crate) use backlog::{MAX_BACKLOG, UnstoredTransition};
 pub(crate) use checkpoint::MonitorCheckpoint;

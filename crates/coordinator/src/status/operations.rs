@@ -9,7 +9,7 @@ use foldhash::fast::RandomState;
 use model::{Monitor, Outcome, Phase, Revision, Step};
 use parking_lot::{Mutex, MutexGuard};
 use push::Operation;
-use rpc::internal::{convert, v1};
+use rpc::{convert, v1};
 
 use crate::base::latencies::{Measured, ParsedWindows};
 use crate::fleet::connections::{AgentView, Identity};

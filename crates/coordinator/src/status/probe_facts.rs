@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use api_types::member_facts::AddressChange;
 use model::text;
-use rpc::internal::v1;
+use rpc::v1;
 use serde::{Deserialize, Serialize};
 
 use super::legacy;

@@ -5,9 +5,9 @@
 //! whole, or replaced by one that is written from the result's codes.
 
 use http::StatusCode;
-use model::internal::response::Captured;
+use model::response::Captured;
 use model::{CheckId, Class, Outcome, Reason, Report};
-use rpc::internal::{
+use rpc::{
     attach_response, convert, finding_of, is_browser_challenge, omit_quotes, response_of,
     states_quota, v1,
 };

@@ -13,9 +13,8 @@ use api_types::agents::Disagreement;
 use futures_util::future::{BoxFuture, join_all};
 use model::MonitorId;
 use model::verdict::Fault;
-use rpc::internal::v1;
-use verdict::internal::Examination;
-use verdict::{AgentChange, Ms, Witness};
+use rpc::v1;
+use verdict::{AgentChange, Examination, Ms, Witness};
 
 use super::detail::{self, DetailRequest, MonitorDetail};
 use super::monitor_states::{MonitorStates, TwinState};

@@ -14,13 +14,11 @@ use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use alerting::internal::{ExpiryCheck, NetworkState, ResultState};
-use api_types::internal::makes_calls;
+use alerting::{ExpiryCheck, NetworkState, ResultState};
+use api_types::makes_calls;
 use model::contract::ChangeClass;
-use model::internal::UrlSecrets;
-use model::internal::{ErrorResult, WidgetReport};
 use model::verdict::Verdict;
-use model::{Monitor, MonitorId};
+use model::{ErrorResult, Monitor, MonitorId, UrlSecrets, WidgetReport};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use verdict::Ms;
@@ -130,7 +128,7 @@ pub(crate) struct Declaration {
     pub(crate) url_secrets: Option<Arc<UrlSecrets>>,
     /// Whether the name was derived from the URL, and so contains the host.
     pub(crate) is_named_after_url: bool,
-    /// See [`api_types::internal::makes_calls`].
+    /// See [`api_types::makes_calls`].
     pub(crate) makes_calls: bool,
     shard: u16,
     pub(crate) expiry_check: ExpiryCheck,

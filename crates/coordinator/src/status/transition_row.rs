@@ -4,8 +4,7 @@ use model::MonitorId;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Store as _, StoreError};
-use verdict::internal::{EpisodeAges, add_ages, take_ages};
-use verdict::{Evidence, Transition};
+use verdict::{EpisodeAges, Evidence, Transition, add_ages, take_ages};
 
 use crate::base::clock::unix_ms;
 use crate::base::token_hash;

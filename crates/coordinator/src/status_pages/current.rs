@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use api_types::status::RegionStatus;
 use model::{MonitorId, RegionState};
-use resource::StatusPageSpec;
-use resource::internal::Options;
-use status_page::internal::{Cancellation, Extras, region_state, served_region_state};
-use status_page::{Maintenance, Page, Region, State, Text};
+use resource::{Options, StatusPageSpec};
+use status_page::{
+    Cancellation, Extras, Maintenance, Page, Region, State, Text, region_state, served_region_state,
+};
 use url::Url;
 
 use super::Sources;
@@ -213,7 +213,7 @@ fn public_state(monitor: State, region: &RegionStatus, detail: &MonitorDetail) -
 
 #[cfg(test)]
 mod tests {
-    use status_page::internal::feed_with;
+    use status_page::feed_with;
 
     use super::*;
 

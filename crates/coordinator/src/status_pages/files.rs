@@ -6,9 +6,8 @@ use std::io::Write as _;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use resource::internal::Logo;
-use status_page::Page;
-use status_page::internal::{Extras, feed_with, fingerprint, html_with, summary_json_with};
+use resource::Logo;
+use status_page::{Extras, Page, feed_with, fingerprint, html_with, summary_json_with};
 use tokio::time::Instant;
 
 /// Smaller files fit into one packet without compression.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use resource::ResourceSet;
-use status_page::internal::Members;
+use status_page::Members;
 use store::{DynStore, Store as _, StoreError, Transaction};
 use verdict::Ms;
 

@@ -7,10 +7,9 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Redirect};
 use http::StatusCode;
 use http::request::Parts;
-use incident::internal::Author;
-use notify::internal::seen_in_full;
-use pages::Template as _;
-use pages::internal::AckPage;
+use incident::Author;
+use notify::seen_in_full;
+use pages::{AckPage, Template as _};
 
 use super::client::with_query;
 use super::failure::Failure;

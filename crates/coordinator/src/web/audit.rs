@@ -2,7 +2,7 @@
 
 use api_types::audit::AuditLog;
 use axum::Extension;
-use pages::internal::AuditPage;
+use pages::AuditPage;
 
 use super::client::with_query;
 use super::visit::{Page, Visit};

@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::Dependents;
 use api_types::apply::{ApplyItem, ApplyOutcome, ApplyRequest};
-use api_types::internal::Dependents;
 use api_types::monitors::Monitor;
 use axum::Extension;
 use axum::response::{IntoResponse as _, Redirect};
 use http::{Request, StatusCode};
 use model::MonitorId;
-use pages::internal::{Input, Item};
 use pages::overview::PAGE_SIZE;
+use pages::{Input, Item};
 use serde_json::json;
 
 use super::client::{decode, with_query};

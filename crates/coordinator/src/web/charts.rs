@@ -9,11 +9,10 @@ use api_types::history::History;
 use api_types::incidents::{Incident, IncidentKind};
 use http::StatusCode;
 use model::MonitorId;
-use pages::Histogram;
-use pages::internal::{Percentile, Period, PhaseHistory, RegionHistory};
+use pages::{Histogram, Percentile, Period, PhaseHistory, RegionHistory};
 use prost::Message as _;
-use rpc::internal::v1::Record;
-use rpc::internal::v1::record::Kind;
+use rpc::v1::Record;
+use rpc::v1::record::Kind;
 use store::{EvidenceKey, History as _, Kept, StoreError};
 use window::{Distribution, Level, Rollup};
 

@@ -1,13 +1,12 @@
 //! The pages of deploys and gates, and the form that overrides a gate.
 
+use api_types::GateDetail;
 use api_types::deploys::{Deploy, DeployDetail, DeployList};
 use api_types::gates::{Gate, GateList};
 use api_types::incidents::IncidentList;
-use api_types::internal::GateDetail;
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::{DeployView, GateView};
-use pages::{DeployPage, DeploysPage};
+use pages::{DeployPage, DeployView, DeploysPage, GateView};
 use serde_json::json;
 
 use super::client::{encode, with_query};

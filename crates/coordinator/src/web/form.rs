@@ -7,8 +7,8 @@ pub(super) mod typed;
 
 use api_types::FieldError;
 use http::StatusCode;
-use model::internal::response::fingerprint;
-use pages::internal::{Field, FormContent, FormPage, Input, Section};
+use model::response::fingerprint;
+use pages::{Field, FormContent, FormPage, Input, Section};
 use serde_json::{Map, Value, json};
 
 use self::recipients::Recipients;

@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 use api_types::contract::Contract;
 use api_types::deliveries::Delivery;
 use api_types::failures::IncidentDetail;
-use api_types::incidents::Incident;
-use api_types::incidents::{IncidentKind, IncidentList, MemberState};
+use api_types::incidents::{Incident, IncidentKind, IncidentList, MemberState};
 use api_types::member_facts::FactsByMonitor;
 use api_types::status::Status;
 use api_types::status_pages::ChangedIncident;
-use assessment::internal::Cause;
+use assessment::Cause;
 use axum::Extension;
 use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
-use notify::internal::next_step;
-use pages::internal::{IncidentFilters, IncidentView, IncidentsView, Surroundings};
-use pages::{IncidentPage, IncidentsPage};
+use notify::next_step;
+use pages::{
+    IncidentFilters, IncidentPage, IncidentView, IncidentsPage, IncidentsView, Surroundings,
+};
 use serde_json::{Value, json};
 
 use super::client::{decode, encode, with_query};

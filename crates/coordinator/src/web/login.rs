@@ -9,8 +9,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, header};
-use pages::internal::LoginView;
-use pages::{LoginPage, Template as _};
+use pages::{LoginPage, LoginView, Template as _};
 use url::{Position, Url};
 
 use super::client::with_query;

@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::Path;
 use axum::response::IntoResponse as _;
 use http::{StatusCode, header};
-use pages::internal::{Article, ManualIndex, ManualPage, ManualSearchPage};
+use pages::{Article, ManualIndex, ManualPage, ManualSearchPage};
 
 use super::failure::Failure;
 use super::visit::{Page, Visit};

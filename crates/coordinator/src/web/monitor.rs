@@ -1,11 +1,8 @@
 //! The page of a monitor, and its forms.
 
-use api_types::Lenient;
-use api_types::Time;
 use api_types::deploys::DeployList;
 use api_types::history::History;
 use api_types::incidents::IncidentList;
-use api_types::internal::{ReviewedContract, StatusDetail};
 use api_types::maintenance::MaintenanceList;
 use api_types::monitors::Monitor;
 use api_types::probes::{MonitorProbe, RegionalProbe};
@@ -13,10 +10,12 @@ use api_types::recipients::Recipients;
 use api_types::routes::Routes;
 use api_types::slos::{SloStatus, SloStatusList};
 use api_types::transitions::TransitionList;
+use api_types::{Lenient, ReviewedContract, StatusDetail, Time};
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::{MonitorView, Percentile, Period, Phases, Tab, Uptime};
-use pages::{MonitorPage, Notice, ProbePage, Range};
+use pages::{
+    MonitorPage, MonitorView, Notice, Percentile, Period, Phases, ProbePage, Range, Tab, Uptime,
+};
 use serde_json::{Map, Value, json};
 
 use super::client::{decode, encode};

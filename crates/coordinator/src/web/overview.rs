@@ -4,14 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::history::{History, HistorySummary};
 use api_types::incidents::IncidentList;
-use api_types::internal::SilentAgents;
+use api_types::{SilentAgents, Time};
 use axum::Extension;
 use model::verdict::Verdict;
-use pages::internal::{OverviewRow, OverviewView, Sort};
 use pages::overview::{Entry, Query, Selection};
+use pages::{OverviewRow, OverviewView, Sort};
 
 use super::cache::Cache;
 use super::visit::{Page, Visit, offset};

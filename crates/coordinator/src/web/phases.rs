@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::history::History;
-use api_types::internal::{ByPhase, REGION_PHASES, ToolHistory};
+use api_types::{ByPhase, REGION_PHASES, Time, ToolHistory};
 use model::{MonitorId, Outcome};
-use pages::internal::{PhaseHistory, RegionHistory, UsualProbe};
+use pages::{PhaseHistory, RegionHistory, UsualProbe};
 use store::{PIECE_MS, StoreError};
-use verdict::internal::UsualLatency;
+use verdict::UsualLatency;
 use window::Fold;
 
 use super::failure::Failure;

@@ -8,14 +8,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::history::History;
-use api_types::internal::ByPhase;
+use api_types::{ByPhase, Time};
 use model::{Monitor, MonitorId};
-use pages::internal::{Period, Probes, STRIP_INTERVALS, StoredProbe};
+use pages::{Period, Probes, STRIP_INTERVALS, StoredProbe};
 use prost::Message as _;
-use rpc::internal::v1::Record;
-use rpc::internal::v1::record::Kind;
+use rpc::v1::Record;
+use rpc::v1::record::Kind;
 use store::{DynStore, History as _, Kept, PIECE_MS, Store as _, StoreError};
 
 use super::cache::Cache;

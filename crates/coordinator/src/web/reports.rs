@@ -1,9 +1,9 @@
 //! The uptime report, and a monitor's status at a past time. Neither page refreshes itself.
 
-use api_types::internal::UptimeReport;
+use api_types::UptimeReport;
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::{PastStatusPage, ReportPage};
+use pages::{PastStatusPage, ReportPage};
 
 use super::client::{encode, with_query};
 use super::visit::{Page, Visit};

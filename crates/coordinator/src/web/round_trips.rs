@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use model::Class;
-use pages::internal::{RoundTripHistory, RoundTripPoint};
+use pages::{RoundTripHistory, RoundTripPoint};
 
 use crate::history::probes::StoredProbe;
 

@@ -39,7 +39,7 @@ use axum::Router;
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, get};
 use http::{Request, header};
-use resource::internal::Options;
+use resource::Options;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

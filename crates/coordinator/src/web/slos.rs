@@ -3,8 +3,7 @@
 use api_types::slos::{CheckedSlo, CheckedSloList};
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::SloView;
-use pages::{SloPage, SlosPage};
+use pages::{SloPage, SloView, SlosPage};
 
 use super::client::{encode, with_query};
 use super::visit::{Page, Visit};

@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use auth::Secret;
-use auth::internal::{LoginSecret, OpenIdError};
+use auth::{LoginSecret, OpenIdError, Secret};
 use axum::extract::State;
 use axum::response::{AppendHeaders, IntoResponse as _, Redirect};
 use cookie::{Cookie, SameSite};

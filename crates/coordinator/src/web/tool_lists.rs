@@ -1,7 +1,7 @@
 //! Reads the tool lists that a page shows or compares.
 
 use api_types::contract::Contract;
-use pages::internal::ToolLists;
+use pages::ToolLists;
 
 use super::client::encode;
 use super::visit::Visit;

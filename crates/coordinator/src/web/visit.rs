@@ -5,9 +5,8 @@ use std::sync::Arc;
 use api_types::incidents::{Incident, IncidentList};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::StatusCode;
-use notify::internal::display_title;
-use pages::internal::Period;
-use pages::{Frame, Notice, Scopes, Template};
+use notify::display_title;
+use pages::{Frame, Notice, Period, Scopes, Template};
 
 use super::Web;
 use super::client::{Client, with_query};

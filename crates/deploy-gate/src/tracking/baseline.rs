@@ -15,7 +15,7 @@ mod tenures;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_types::internal::GateBaseline;
+use api_types::GateBaseline;
 use model::CheckId;
 use serde::{Deserialize, Serialize};
 

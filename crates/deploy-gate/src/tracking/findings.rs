@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::{GateBaseline, GateDetail, GateFindings, GateLatency, GateVersion};
-use assessment::internal::names;
+use api_types::{GateBaseline, GateDetail, GateFindings, GateLatency, GateVersion};
+use assessment::names;
 use model::CheckId;
 use serde::{Deserialize, Serialize};
 

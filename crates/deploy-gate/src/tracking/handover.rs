@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Ms;
 use crate::excuse::{Excuse, Symptoms};
 use crate::former_versions::without_prefix;
-use crate::text;
+use crate::{Ms, text};
 
 /// What was wrong with the probes of a release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use assessment::internal::Harm;
+use assessment::Harm;
 use model::{CheckId, Outcome};
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,9 @@
 //! Tells which release a monitor runs, from its deploy markers and gates.
 
+use api_types::GateDetail;
 use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
-use api_types::internal::GateDetail;
 
 use super::unix_ms;
 use crate::Ms;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use assessment::internal::Downtime;
+use assessment::Downtime;
 
 use crate::{Agent, Ms};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use assessment::internal::is_own_error;
+use assessment::is_own_error;
 use model::{Class, Outcome, Reason};
 use serde::{Deserialize, Serialize};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use api_types::GateFindings;
 use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
-use api_types::internal::GateFindings;
 
 use super::findings::is_version_of;
 use super::history::{History, controller, is_named, is_release};

@@ -12,10 +12,10 @@ mod uploads;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
-use api_types::internal::GateDetail;
-use model::internal::{WidgetReport, WidgetState};
 use model::monitor::GateSpec;
+use model::{WidgetReport, WidgetState};
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::internal::{Widget, WidgetReport, WidgetState};
+use model::{Widget, WidgetReport, WidgetState};
 use serde::{Deserialize, Serialize};
 
 use super::observation::AgentState;

@@ -3,7 +3,7 @@
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::time::Duration;
 
-use crate::internal::TcpStats;
+use crate::TcpStats;
 use crate::tcp_info::TcpInfo;
 
 /// How long Linux usually delays an acknowledgement, in the hope of sending it with a response.

@@ -170,7 +170,7 @@ mod tests {
     fn a_closed_port_reports_type_code_and_sender() {
         for (host, kind, code) in [("127.0.0.1", 3, 3), ("::1", 1, 4)] {
             let host: IpAddr = host.parse().unwrap();
-            let port = ports::internal::free_address().port();
+            let port = ports::free_address().port();
             let Ok(closed) = UdpSocket::bind((host, port)).and_then(|socket| socket.local_addr())
             else {
                 continue;

@@ -3,7 +3,7 @@
 use api_types::incidents::{
     IncidentEvidence, IncidentKind, IncidentSeverity, IncidentWitness, MemberState, TimelineEvent,
 };
-use assessment::internal::{Number, names, place_name, sides};
+use assessment::{Number, names, place_name, sides};
 use model::verdict::Verdict;
 
 use super::Engine;

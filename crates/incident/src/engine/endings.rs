@@ -1,8 +1,8 @@
 //! Ends an episode with its own probes, whatever lesser problem remains.
 
 use api_types::incidents::{IncidentKind, MemberState, TimelineEvent};
-use api_types::internal::{EDIT_NOTE, has_edit_note};
-use assessment::internal::{Closure, Impact, rank};
+use api_types::{EDIT_NOTE, has_edit_note};
+use assessment::{Closure, Impact, rank};
 use model::verdict::Verdict;
 
 use super::Engine;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState, TimelineEvent};
-use assessment::internal::{Concern, sides};
+use assessment::{Concern, sides};
 use model::{Class, Reason};
 
 use super::Engine;

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use api_types::Time;
 use api_types::incidents::{IncidentSeverity, MemberState, TimelineEvent};
-use api_types::internal::EDIT_NOTE;
 use api_types::member_facts::{MemberFacts, MonitorEdit};
-use assessment::internal::{Cause, Concern, Symptom};
+use api_types::{EDIT_NOTE, Time};
+use assessment::{Cause, Concern, Symptom};
 use model::monitor::WarningKind;
 use model::verdict::Verdict;
 

@@ -4,7 +4,7 @@
 //! rule applies after a further delay.
 
 use api_types::incidents::IncidentSeverity;
-use assessment::internal::{Cause, Concern, Part, Symptom};
+use assessment::{Cause, Concern, Part, Symptom};
 use model::Reason;
 use model::verdict::Verdict;
 

@@ -4,7 +4,7 @@
 //! notifies nobody at a pager. Storms alert for every joiner by themselves.
 
 use api_types::incidents::{IncidentSeverity, TimelineEvent};
-use assessment::internal::Cause;
+use assessment::Cause;
 use serde::{Deserialize, Serialize};
 
 use super::Engine;

@@ -1,7 +1,7 @@
 //! Adds, corrects and withdraws notes.
 
+use api_types::NOTE_REVISION;
 use api_types::incidents::TimelineEvent;
-use api_types::internal::NOTE_REVISION;
 
 use super::Engine;
 use super::actions::MAX_NOTES;

@@ -1,7 +1,7 @@
 //! Applies observations to subjects and their incidents.
 
 use api_types::incidents::{MemberState, TimelineEvent};
-use assessment::internal::rank;
+use assessment::rank;
 use model::verdict::Verdict;
 
 use super::Engine;

@@ -1,7 +1,7 @@
 //! The problems that are waiting out their delay.
 
 use api_types::incidents::MemberState;
-use assessment::internal::Cause;
+use assessment::Cause;
 
 use super::inhibitions::{self, BY_EXPIRY};
 use super::timers::Timer;
@@ -76,13 +76,6 @@ impl Engine {
             Some((subject, self.member(subject)?.1.relapse?.1))
         });
         pending.chain(relapses)
-    }
-
-    /// Prevents the pending problems from opening an incident before `at`.
-    pub(crate) fn defer_openings(&mut self, at: Ms) {
-        for subject in Vec::from_iter(self.pending.keys().cloned()) {
-            self.defer_opening(&subject, at);
-        }
     }
 
     /// Prevents a problem or relapse that is waiting from alerting before `at`.

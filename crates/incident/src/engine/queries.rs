@@ -1,7 +1,7 @@
 //! Tells scans what the engine already knows about a subject.
 
 use api_types::incidents::MemberState;
-use assessment::internal::Assessment;
+use assessment::Assessment;
 
 use super::Engine;
 use super::teams::Team;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use assessment::internal::Concern;
+use assessment::Concern;
 
 use super::Engine;
 use super::timers::Timer;

@@ -1,7 +1,7 @@
 //! Closes a warning whose fault has become the problem of the monitor's verdict.
 
 use api_types::incidents::{IncidentSeverity, MemberState};
-use assessment::internal::{Assessment, Concern};
+use assessment::{Assessment, Concern};
 
 use super::Engine;
 use crate::topic::Topic;

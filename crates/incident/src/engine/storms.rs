@@ -4,7 +4,7 @@
 //! most once in [`ALERT_INTERVAL`].
 
 use api_types::incidents::{IncidentKind, IncidentSeverity, TimelineEvent};
-use assessment::internal::Concern;
+use assessment::Concern;
 use serde::{Deserialize, Serialize};
 
 use super::Engine;

@@ -33,11 +33,6 @@ impl Teams {
     }
 }
 
-// The rule only reads an immutable set of routes, so a panic cannot leave it half changed. The
-// released `Engine` has both traits.
-impl std::panic::UnwindSafe for Teams {}
-impl std::panic::RefUnwindSafe for Teams {}
-
 impl fmt::Debug for Teams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Teams").finish_non_exhaustive()

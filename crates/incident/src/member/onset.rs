@@ -1,7 +1,7 @@
 //! Applies a failure to a member, and decides whether it is news.
 
 use api_types::incidents::{IncidentSeverity, MemberState};
-use assessment::internal::{Impact, is_refusal, rank};
+use assessment::{Impact, is_refusal, rank};
 use model::verdict::Verdict;
 
 use super::{Member, WHOLE, is_recent, scope};

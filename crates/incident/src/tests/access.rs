@@ -1,4 +1,4 @@
-use assessment::internal::{Access, Answer, Assessment, Credential, Lockout};
+use assessment::{Access, Answer, Assessment, Credential, Lockout};
 
 use super::*;
 
@@ -25,8 +25,7 @@ fn issuer_down() -> Credential {
 
 fn observe(change: VerdictChange, access: &Access) -> [crate::Observation; 2] {
     let assessment = change.assess().with_access(access);
-    crate::internal::updates(change, assessment, Some("returned 500"))
-        .map(|update| update.observation)
+    crate::updates(change, assessment, Some("returned 500")).map(|update| update.observation)
 }
 
 fn lockout(access: &Access, verdict: Verdict, reason: Option<&str>) -> Option<Lockout> {

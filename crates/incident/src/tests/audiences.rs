@@ -6,8 +6,7 @@ use api_types::incidents::{Incident, TimelineEvent};
 
 use super::World;
 use super::storms::after_outages;
-use crate::internal::{Author, Engine, RevisionError};
-use crate::{Ms, Note};
+use crate::{Author, Engine, Ms, Note, RevisionError};
 
 /// The only user who is not restricted to the monitor of the same name.
 const ADMIN: &str = "admin";

@@ -1,6 +1,6 @@
 //! Changes to the tools of one server.
 
-use crate::internal::Author;
+use crate::Author;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 
 use super::World;

@@ -1,11 +1,11 @@
 //! Problems that end without a recovery, or that another alert covers.
 
 use api_types::incidents::IncidentKind;
-use api_types::internal::{is_closed_without_recovery, is_ended_by_edit};
-use assessment::internal::Closure;
+use api_types::{is_closed_without_recovery, is_ended_by_edit};
+use assessment::Closure;
 
 use super::*;
-use crate::internal::Update;
+use crate::Update;
 
 impl World {
     /// Reports that a monitor's problem has ended without a recovery.
@@ -59,7 +59,7 @@ fn stored_facts_outlast_a_restart_and_any_wording() {
     let mut world = World::default();
     let change = world.change("a", "outage");
     let assessment = change.assess();
-    let [update, _] = crate::internal::updates(change, assessment, None);
+    let [update, _] = crate::updates(change, assessment, None);
     world.engine.handle(update, world.now());
     world.wait(99);
     world.set("a", "up");
@@ -81,7 +81,7 @@ fn stored_facts_outlast_a_restart_and_any_wording() {
         [&detail.facts["a"].impact, &detail.facts["a"].cause],
         ["all_users", "failures"]
     );
-    assert!(api_types::internal::has_ended_without_recovery(
+    assert!(api_types::has_ended_without_recovery(
         &detail.incident,
         &detail.facts
     ));

@@ -1,6 +1,6 @@
 //! An expiring certificate, which both the scan and the verdict report.
 
-use crate::internal::Author;
+use crate::Author;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
 
 use super::World;

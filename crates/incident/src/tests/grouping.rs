@@ -1,7 +1,7 @@
 use api_types::incidents::{IncidentKind, MemberState};
 
 use super::World;
-use crate::internal::updates;
+use crate::updates;
 
 #[test]
 fn groups_by_hosting_or_scope_for_five_minutes() {

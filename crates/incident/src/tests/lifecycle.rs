@@ -78,7 +78,11 @@ fn later_outage_of_a_recovered_member_is_a_new_incident() {
 fn deferred_problem_opens_an_incident_only_if_it_continues() {
     let mut world = World::run("a unknown witnesses_silent; b unknown witnesses_silent");
     world.elapsed += 600 * MINUTE;
-    world.engine.defer_openings(world.now() + 2 * MINUTE);
+    for subject in world.engine.subjects() {
+        world
+            .engine
+            .defer_opening(&subject, world.now() + 2 * MINUTE);
+    }
     world.wait(119);
     assert_eq!(world.outline(), "");
     world.set("a", "up");

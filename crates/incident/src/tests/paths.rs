@@ -43,12 +43,12 @@ fn a_path_warning_does_not_hide_another_finding() {
 #[test]
 fn a_new_baseline_is_recorded_in_the_resolution() {
     let mut world = World::run(&format!("a {SLOW}; 9000; a up new_baseline"));
-    world.close("a", assessment::internal::Closure::NewBaseline);
+    world.close("a", assessment::Closure::NewBaseline);
     world.wait(60);
     let incident = world.incident(1);
     assert!(incident.is_resolved());
     assert_eq!(incident.members[0].reason.as_deref(), Some("new_baseline"));
-    assert!(api_types::internal::is_closed_without_recovery(&incident));
+    assert!(api_types::is_closed_without_recovery(&incident));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::internal::Author;
+use crate::Author;
 use api_types::incidents::{IncidentKind, IncidentSeverity, MemberState};
 use proptest::prelude::*;
 use proptest::sample::select;

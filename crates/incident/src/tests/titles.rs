@@ -1,9 +1,9 @@
 //! The grammar of titles with several monitors.
 
-use assessment::internal::{Assessment, Cause, Harm, Impact, Lockout, Number, Part};
+use assessment::{Assessment, Cause, Harm, Impact, Lockout, Number, Part};
 
 use super::*;
-use crate::internal::{Update, updates};
+use crate::{Update, updates};
 
 /// Each problem, with the title that two monitors get for it.
 #[expect(clippy::too_many_lines, reason = "a table")]

@@ -1,7 +1,7 @@
 //! Recognises JSON whose top level reports an error.
 
+use model::describes_error;
 use model::expect::Assertion;
-use model::internal::describes_error;
 use serde_json::{Map, Value, json};
 
 use super::{assertion, does_not_start_with, spelling};

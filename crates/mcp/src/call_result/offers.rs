@@ -2,7 +2,7 @@
 //!
 //! Only a status field and the shape of JSON meet both conditions. Words, fields and rows are data.
 
-use model::internal::AssertionOffer;
+use model::AssertionOffer;
 use serde_json::{Map, Value, json};
 
 use super::json_start::parse_start;

@@ -1,8 +1,7 @@
 //! Finds refusals of one caller that the status does not show: in JSON-RPC errors, in other error
 //! bodies, and in challenges.
 
-use model::internal::response;
-use model::{CheckId, Reason, Step, json};
+use model::{CheckId, Reason, Step, json, response};
 use serde_json::Value;
 use url::Url;
 

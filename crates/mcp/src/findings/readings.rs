@@ -2,8 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use model::internal::CallLimit;
-use model::{CheckId, Step};
+use model::{CallLimit, CheckId, Step};
 
 use super::Findings;
 use crate::exchange::Head;

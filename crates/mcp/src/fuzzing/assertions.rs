@@ -1,7 +1,7 @@
 //! Properties of paths and assertions.
 
 use model::expect::{Assertion, JsonPath};
-use model::internal::{Checked, PathBudget, capture, check_body, check_result};
+use model::{Checked, PathBudget, capture, check_body, check_result};
 use serde_json::{Value, json};
 
 use crate::call_result::CallResult;

@@ -3,8 +3,7 @@
 
 use std::time::Instant;
 
-use model::internal::CallLimit;
-use model::{CheckId, Client, Era, Reason, Step};
+use model::{CallLimit, CheckId, Client, Era, Reason, Step};
 
 use super::Sequence;
 use super::requests::ExtraParams;

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use model::internal::{capture, has_assertion};
-use model::{CheckId, Severity, Step, flow};
+use model::{CheckId, Severity, Step, capture, flow, has_assertion};
 use serde_json::Value;
 
 use super::Sequence;

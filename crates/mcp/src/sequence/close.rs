@@ -2,8 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use model::internal::is_old_revision;
-use model::{CheckId, Era, Reason, Step};
+use model::{CheckId, Era, Reason, Step, is_old_revision};
 
 use super::Sequence;
 use crate::exchange::Command;

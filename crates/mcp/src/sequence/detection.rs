@@ -8,9 +8,8 @@ use std::mem::{replace, take};
 use std::time::{Duration, Instant};
 
 use http::StatusCode;
-use model::internal::is_old_revision;
 use model::report::StepReport;
-use model::{CheckId, Class, Era, Failure, Phase, Reason, Step, Transport};
+use model::{CheckId, Class, Era, Failure, Phase, Reason, Step, Transport, is_old_revision};
 
 use super::affinity::Affinity;
 use super::flow::after;

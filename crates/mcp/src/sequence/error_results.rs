@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::expect::Assertion;
-use model::internal::{Checked, demands_content, quote_result};
-use model::{CheckId, MonitorOptions, Reason};
+use model::{CheckId, Checked, MonitorOptions, Reason, demands_content, quote_result};
 
 use super::Sequence;
 use crate::Findings;

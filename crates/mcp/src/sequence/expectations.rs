@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use model::internal::{Checked, check_result, has_assertion};
-use model::{CheckId, Era, Reason, Severity, Step, json_schema};
+use model::{
+    CheckId, Checked, Era, Reason, Severity, Step, check_result, has_assertion, json_schema,
+};
 use serde_json::Value;
 
 use super::Sequence;

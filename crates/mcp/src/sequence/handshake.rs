@@ -6,10 +6,9 @@ use model::{CheckId, Client, Era, Reason, Revision, Step, Transport};
 
 use super::requests::ExtraParams;
 use super::{Detection, Sequence};
-use crate::classify;
 use crate::negotiate::{self, EraEvidence, InitializeFallback};
 use crate::reply::{Fault, Reply};
-use crate::results;
+use crate::{classify, results};
 
 impl Sequence {
     pub(super) fn handle_discover_reply(&mut self, reply: Reply, now: Instant) {

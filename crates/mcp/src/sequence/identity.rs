@@ -3,9 +3,8 @@
 //! Instance names come from JSON paths that the user configures. A modern server includes its
 //! version in every result (2026-07-28 basic, `_meta`).
 
-use model::internal::instance_name;
 use model::report::ServerInfo;
-use model::{CheckId, Step, instance};
+use model::{CheckId, Step, instance, instance_name};
 use serde_json::Value;
 
 use super::Sequence;

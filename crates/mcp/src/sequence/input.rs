@@ -3,9 +3,8 @@
 
 use std::time::Instant;
 
-use model::internal::CallLimit;
 use model::report::StepReport;
-use model::{CheckId, Failure, Phase, Reason, Step};
+use model::{CallLimit, CheckId, Failure, Phase, Reason, Step};
 use serde_json::{Map, Value};
 
 use super::Sequence;

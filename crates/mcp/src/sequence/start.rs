@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
 
-use model::internal::{PathBudget, is_old_revision};
-use model::{Era, EraPolicy, Revision, Step, Transport};
+use model::{Era, EraPolicy, PathBudget, Revision, Step, Transport, is_old_revision};
 use serde_json::Map;
 
 use super::depth::Depth;

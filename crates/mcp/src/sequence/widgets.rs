@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use model::internal::MAX_WIDGETS;
 use model::target::MAX_URL_BYTES;
-use model::{Class, ListKind, Reason, Step, Transport};
+use model::{Class, ListKind, MAX_WIDGETS, Reason, Step, Transport};
 use serde_json::Value;
 
 use super::Sequence;

@@ -5,8 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use lettre::address::Envelope;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue, Headers, To};
 use lettre::message::{Mailbox, Mailboxes};
-use resource::EmailSpec;
-use resource::internal::Channel;
+use resource::{Channel, EmailSpec};
 use url::Url;
 
 use super::{Descriptor, Job, Sent};

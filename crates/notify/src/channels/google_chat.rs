@@ -1,6 +1,6 @@
 //! Google Chat, through an incoming webhook.
 
-use resource::internal::GoogleChatSpec;
+use resource::GoogleChatSpec;
 use serde_json::json;
 
 use super::{Descriptor, Job, Sent};

@@ -1,9 +1,7 @@
 //! Telegram, through the Bot API.
 
 use http::StatusCode;
-use resource::TelegramSpec;
-use resource::internal::Channel;
-use resource::internal::telegram_chat;
+use resource::{Channel, TelegramSpec, telegram_chat};
 use serde_json::{Value, json};
 
 use super::{Descriptor, Job, Sent};

@@ -2,9 +2,8 @@
 
 mod continuations;
 
-use api_types::Time;
-use api_types::internal::set_incident_place;
-use assessment::internal::incident_place;
+use api_types::{Time, set_incident_place};
+use assessment::incident_place;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use api_types::Time;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentSeverity, IncidentState, MemberState,
 };
-use api_types::internal::{ended_at, is_ended_by_edit};
+use api_types::{Time, ended_at, is_ended_by_edit};
 
 use super::{Message, Tone, clock, elapsed};
 use crate::context::Context;

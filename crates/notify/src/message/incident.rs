@@ -3,22 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use api_types::Time;
 use api_types::incidents::{
     Incident, IncidentDeploy, IncidentMember, IncidentState, MemberState, TimelineEvent,
 };
-use api_types::internal::{course, ended_at};
-use assessment::internal::Selection;
-use model::internal::{hosted, phrase_of_code};
+use api_types::{Time, course, ended_at};
+use assessment::Selection;
 use model::verdict::Verdict;
+use model::{hosted, phrase_of_code};
 
 use super::heading::{heading, recovering_since};
 use super::problem::Problem;
 use super::{MAX_NAMES, Message, clock, elapsed, has_verdict};
+use crate::UNSTORED_INCIDENT;
 use crate::context::{Context, is_about_path};
 use crate::display_names::display_title;
 use crate::ending::{Ending, closure_of, replacement};
-use crate::internal::UNSTORED_INCIDENT;
 use crate::notification::Change;
 use crate::text::list;
 

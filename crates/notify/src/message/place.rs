@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::incidents::{Incident, IncidentKind, WitnessState};
-use assessment::internal::{Assessment, Part, affected_places, regional_sides, unaffected_places};
+use assessment::{Assessment, Part, affected_places, regional_sides, unaffected_places};
 use model::verdict::Verdict;
 
 use super::{Message, clock, has_verdict};

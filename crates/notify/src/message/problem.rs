@@ -2,15 +2,13 @@
 
 mod advice;
 
-use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
-use api_types::internal::{differing_errors, facts_in, weakness_cause_in, without_check_ids};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
-use assessment::internal::{Assessment, Cause, Concern, Selection};
-use model::Reason;
-use model::internal::{ERROR_RESULT, phrase};
+use api_types::{Time, differing_errors, facts_in, weakness_cause_in, without_check_ids};
+use assessment::{Assessment, Cause, Concern, Selection};
 use model::verdict::Verdict;
+use model::{ERROR_RESULT, Reason, phrase};
 
 use super::{Message, elapsed, has_verdict};
 use crate::context::{Context, is_about_path};

@@ -1,9 +1,8 @@
 //! The message about one incident that people read. A line appears only if it informs.
 
-use api_types::Time;
 use api_types::incidents::Incident;
-use api_types::internal::{course, without_check_ids};
-use assessment::internal::Selection;
+use api_types::{Time, course, without_check_ids};
+use assessment::Selection;
 use model::verdict::Verdict;
 
 use super::heading::{heading, recovering_since};

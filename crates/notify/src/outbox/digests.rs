@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api_types::internal::has_ended_without_recovery;
+use api_types::has_ended_without_recovery;
 use resource::IncidentSeverity;
 
 use super::deliveries::Draft;

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::Lenient;
 use api_types::incidents::{Incident, IncidentKind};
-use assessment::internal::WHOLE_MESH;
-use resource::internal::Channel;
+use assessment::WHOLE_MESH;
 use resource::{
-    ChannelType, IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec,
+    Channel, ChannelType, IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec,
 };
 
 use super::default_routes::{

@@ -1,6 +1,6 @@
 //! Finds the incidents whose next message needs fresh figures.
 
-use assessment::internal::Cause;
+use assessment::Cause;
 
 use super::{Ms, Outbox};
 

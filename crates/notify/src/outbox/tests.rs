@@ -265,13 +265,7 @@ impl World {
                 }
                 None => {
                     let mut post = |url: &str, body: &Value| self.services.post(url, body);
-                    crate::internal::attempt(
-                        spec,
-                        &dispatch.notification,
-                        &state,
-                        self.now,
-                        &mut post,
-                    )
+                    crate::attempt(spec, &dispatch.notification, &state, self.now, &mut post)
                 }
             };
             self.requests.push(Request {

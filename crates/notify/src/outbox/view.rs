@@ -7,7 +7,7 @@ use api_types::incidents::{
     Incident, IncidentKind, IncidentMember, IncidentState, MemberState, TimelineEvent,
 };
 use api_types::member_facts::FactsByMonitor;
-use assessment::internal::{Selection, uplink_agent};
+use assessment::{Selection, uplink_agent};
 use model::verdict::Verdict;
 use resource::IncidentSeverity;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use lettre::Address;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::extension::Extension;
-use resource::internal::{MailOptions, OAuthClient};
+use resource::{MailOptions, OAuthClient};
 use url::{Url, form_urlencoded};
 
 use super::session::Session;

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use api_types::Time;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, WitnessState};
-use api_types::internal::{course, recovered_at};
 use api_types::member_facts::MemberFacts;
+use api_types::{Time, course, recovered_at};
 
 use super::{IncidentPage, IncidentView};
 use crate::wording::ShownError;

@@ -1,8 +1,7 @@
 //! The sentences about an incident that waits to close.
 
-use api_types::Time;
 use api_types::incidents::{Incident, IncidentKind};
-use api_types::internal::recovered_at;
+use api_types::{Time, recovered_at};
 use askama::Template;
 use askama::filters::HtmlSafe;
 

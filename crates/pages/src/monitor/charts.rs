@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use api_types::internal::ended_at;
+use api_types::ended_at;
 
 use super::{MonitorPage, MonitorView};
 use crate::charts::{Chart, RegionHistory, RoundTripHistory};

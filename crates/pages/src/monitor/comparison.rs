@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::{ByPhase, REGION_PHASES};
+use api_types::{ByPhase, REGION_PHASES};
 
 use super::phases::TITLES;
 use super::{MonitorView, StoredProbe};

@@ -1,8 +1,7 @@
 //! The key figures of a monitor.
 
-use api_types::Time;
-use api_types::internal::observed_words;
 use api_types::slos::SloStatus;
+use api_types::{Time, observed_words};
 
 use super::{MonitorPage, MonitorView};
 use crate::charts::Histogram;

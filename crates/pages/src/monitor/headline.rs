@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{Incident, IncidentMember};
-use api_types::internal::FailingShare;
 use api_types::recipients::Recipients;
-use api_types::{FieldError, Lenient};
-use model::internal::failure;
+use api_types::{FailingShare, FieldError, Lenient};
 use model::verdict::Flag;
-use model::{Outcome, Reason, Step};
+use model::{Outcome, Reason, Step, failure};
 
 use super::{MonitorView, Tab};
 use crate::format::{Moment as _, Number as _, Text as _};

@@ -1,8 +1,7 @@
 //! The period that a monitor's charts and probes cover.
 
-use api_types::Time;
 use api_types::incidents::Incident;
-use api_types::internal::DateOrTime;
+use api_types::{DateOrTime, Time};
 use jiff::{SignedDuration, Timestamp, civil, tz};
 
 /// The name, length and chart step of each period that ends now, in seconds.

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::Time;
-use api_types::internal::{ByPhase, REGION_PHASES, ToolHistory, ToolLatency, ToolPercentiles};
+use api_types::{ByPhase, REGION_PHASES, Time, ToolHistory, ToolLatency, ToolPercentiles};
 
 use super::UsualProbe;
 use super::breakdown::PhaseShare;

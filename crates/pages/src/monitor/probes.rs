@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::evidence::{EvidenceRecord, PhaseTiming};
-use api_types::internal::ByPhase;
-use model::Outcome;
-use model::internal::{failure, phrase};
+use api_types::{ByPhase, Time};
+use model::{Outcome, failure, phrase};
 
 use super::{MonitorView, PHASES, phase_group};
 use crate::format::{Moment as _, Number as _, Text as _};

@@ -1,6 +1,6 @@
 //! The tabs of a monitor's page.
 
-use api_types::internal::REGION_PHASES;
+use api_types::REGION_PHASES;
 
 use super::MonitorView;
 use crate::charts::Percentile;

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use api_types::Time;
 use api_types::history::History;
-use api_types::internal::StatusDetail;
 use api_types::status::RegionStatus;
 use api_types::statuses::OnlyChecks;
+use api_types::{StatusDetail, Time};
 
 use super::Query;
 use crate::charts::Days;

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::Time;
 use api_types::incidents::{Incident, MemberState};
-use api_types::internal::SilentAgents;
+use api_types::{SilentAgents, Time};
 use askama::Template;
 use model::verdict::Verdict;
 

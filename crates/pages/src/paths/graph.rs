@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use api_types::internal::is_private;
+use api_types::is_private;
 use model::trace::{Hop, Trace, TraceEnd};
 
 use super::{Path, hop_text};

@@ -7,8 +7,7 @@ use model::{Reason, Step};
 
 use super::site::{ALL_SCOPES, frame};
 use super::{PLAIN, sample};
-use crate::internal::{IncidentView, IncidentsView};
-use crate::{IncidentPage, IncidentsPage};
+use crate::{IncidentPage, IncidentView, IncidentsPage, IncidentsView};
 
 fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
     let page = IncidentPage {
@@ -81,7 +80,7 @@ fn list_marks_only_false_alarms() {
         next: None,
     };
     let marked = IncidentsView {
-        filters: crate::internal::IncidentFilters::default(),
+        filters: crate::IncidentFilters::default(),
         page,
         false_alarms: &[42],
         closings: &Default::default(),

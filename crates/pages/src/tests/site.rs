@@ -224,8 +224,8 @@ impl Site {
         detail.network_findings.extend(finding);
         detail.addresses = addresses.unwrap_or_default();
         detail.widgets = widgets;
-        let view = internal::MonitorView {
-            region_phases: Some(internal::Phases {
+        let view = MonitorView {
+            region_phases: Some(Phases {
                 tools: &[],
                 history: &history,
                 chosen: None,
@@ -233,7 +233,7 @@ impl Site {
             maintenance: &[],
             closings: &Default::default(),
             detail: &detail,
-            uptime: Some(internal::Uptime {
+            uptime: Some(Uptime {
                 percent: Some(92.5),
                 observed_percent: 62.5,
                 month_percent: Some(99.95),
@@ -244,15 +244,15 @@ impl Site {
             reviews: &[],
             tab: None,
             page,
-            period: internal::Period::last(page.range.as_str(), page.frame.now).unwrap(),
+            period: Period::last(page.range.as_str(), page.frame.now).unwrap(),
             regions: &regions,
-            probes: Some(internal::Probes {
+            probes: Some(Probes {
                 recent: &probes,
                 interval_seconds: 60,
                 listed: &probes[..15],
                 expanded: &probes[0].key,
                 retention_hours: 48,
-                ..internal::Probes::default()
+                ..Probes::default()
             }),
             recipients: Some(recipients),
         };
@@ -260,12 +260,9 @@ impl Site {
         if file == "monitor" {
             self.add_routes(view, &["eu", "us"], 1);
             self.add_routes(view, &["ap", "eu", "sa", "us", "af", "au"], 2);
-            for (tab, name) in internal::Tab::ALL {
+            for (tab, name) in Tab::ALL {
                 let tab = Some(tab);
-                self.add(
-                    &format!("monitor-{name}"),
-                    &internal::MonitorView { tab, ..view },
-                );
+                self.add(&format!("monitor-{name}"), &MonitorView { tab, ..view });
             }
         }
     }

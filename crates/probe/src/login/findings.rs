@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use auth::internal::CheckedLogin;
+use auth::CheckedLogin;
 use mcp::Findings;
-use model::internal::login::{ONLY_VERSION_2, is_failure};
+use model::login::{ONLY_VERSION_2, is_failure};
 use model::report::CheckReport;
 use model::{CheckId, Client, Era, Failure, Outcome, Phase, Reason, Report, Severity, Step};
 

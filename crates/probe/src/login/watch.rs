@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use auth::internal::LoginCheck;
+use auth::LoginCheck;
 use dial::Dialer;
-use mcp::internal::PlanOptions;
+use mcp::PlanOptions;
 use model::Failure;
-use model::internal::login::is_challenge;
+use model::login::is_challenge;
 use tokio_util::sync::CancellationToken;
 
 use super::{conclude, failure_of};

@@ -1,7 +1,7 @@
 //! Decides without any history whether a failing legacy era is one that the server offers.
 
 use dial::Dialer;
-use mcp::internal::LISTS_BOTH_ERAS;
+use mcp::LISTS_BOTH_ERAS;
 use model::{CheckId, Era, Report, Severity, Step};
 use tokio_util::sync::CancellationToken;
 

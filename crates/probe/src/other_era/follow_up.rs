@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use dial::Dialer;
-use dial::internal::RebindingGuard;
-use mcp::internal::Depth;
+use dial::{Dialer, RebindingGuard};
+use mcp::Depth;
 use model::{Era, EraPolicy, Report};
 use tokio_util::sync::CancellationToken;
 

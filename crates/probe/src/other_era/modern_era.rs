@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use dial::Dialer;
-use mcp::internal::Depth;
-use model::internal::is_old_revision;
+use mcp::Depth;
 use model::report::StepReport;
-use model::{Class, EraPolicy, Reason, Report, Step, Transport};
+use model::{Class, EraPolicy, Reason, Report, Step, Transport, is_old_revision};
 use tokio_util::sync::CancellationToken;
 
 use super::legacy_faults::is_server_error;

@@ -1,6 +1,6 @@
 //! Limits the faults of the modern era to the clients that use it.
 
-use mcp::internal::exempt_legacy_clients as exempt_in_check;
+use mcp::exempt_legacy_clients as exempt_in_check;
 use model::report::{CheckReport, StepReport};
 use model::{Class, Client, Era, Reason, Report, Step};
 

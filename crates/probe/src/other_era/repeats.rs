@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use dial::Dialer;
-use mcp::internal::{Depth, QuotaLog};
+use mcp::{Depth, QuotaLog};
 use model::{EraPolicy, Reason, Report, Step};
 use tokio_util::sync::CancellationToken;
 

@@ -1,9 +1,8 @@
 //! Checks when the certificates of a connection expire.
 
 use mcp::Sequence;
-use model::internal::certificate_lifetime;
 use model::report::{Certificate, Connection};
-use model::{CheckId, Step};
+use model::{CheckId, Step, certificate_lifetime};
 
 /// By default, `net.cert_expiry` is violated when a certificate expires within this many seconds
 /// (14 days). A certificate that is valid for less than six weeks uses a third of its lifetime

@@ -2,14 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use dial::internal::AddressLog;
-use mcp::internal::{
-    JudgedCalls, QuotaLog, call_limit, judged_calls, read_lists, server_date, stated_quota,
-    unchecked_tools, undecided_check, untimed,
+use dial::AddressLog;
+use mcp::{
+    Findings, JudgedCalls, Plan, QuotaLog, call_limit, judged_calls, read_lists, server_date,
+    stated_quota, unchecked_tools, undecided_check, untimed,
 };
-use mcp::{Findings, Plan};
-use model::internal::CallLimit;
-use model::{Failure, Outcome, Phase, Report, Step};
+use model::{CallLimit, Failure, Outcome, Phase, Report, Step};
 
 use crate::browser::BrowserSupport;
 use crate::client_check::ClientSupport;

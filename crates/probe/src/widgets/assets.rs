@@ -7,13 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use dial::internal::EgressProxy;
-use dial::{Alpn, Dialer, Origin};
+use dial::{Alpn, Dialer, EgressProxy, Origin};
 use http::header::{ACCEPT, ORIGIN, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 use mcp::{ExchangeId, Head};
-use model::internal::WidgetState;
-use model::{Reason, TargetUrl};
+use model::{Reason, TargetUrl, WidgetState};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};

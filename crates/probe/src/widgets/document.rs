@@ -2,9 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use mcp::internal::{WIDGET_TYPE, WidgetBody, WidgetNaming, WidgetRead};
-use model::internal::phrase;
-use model::{Class, Reason};
+use mcp::{WIDGET_TYPE, WidgetBody, WidgetNaming, WidgetRead};
+use model::{Class, Reason, phrase};
 
 use super::finding::Finding;
 

@@ -1,6 +1,6 @@
 //! The result of one rule for a widget.
 
-use model::internal::WidgetState;
+use model::WidgetState;
 
 pub(super) const PRIVATE: &str =
     "users cannot reach the asset's address; build the widget with its public https URL";

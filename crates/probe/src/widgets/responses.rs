@@ -1,8 +1,7 @@
 //! Decides whether a browser accepts the response for an asset, by the Fetch and HTML standards.
 
 use mcp::Head;
-use model::internal::phrase;
-use model::{Class, Reason};
+use model::{Class, Reason, phrase};
 
 use super::exposure::Exposure;
 use super::finding::{Finding, PRIVATE};
@@ -157,7 +156,7 @@ pub(super) fn asset_failure(reason: Reason, exposure: Exposure) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use model::internal::WidgetState;
+    use model::WidgetState;
 
     use super::*;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use mcp::internal::{JsonText, WidgetNaming, WidgetResource};
-use model::internal::Widget;
+use mcp::{JsonText, WidgetNaming, WidgetResource};
+use model::Widget;
 use model::target::MAX_URL_BYTES;
 use serde_json::Value;
 use url::{Origin, Url};
@@ -299,8 +299,8 @@ pub(super) fn resolve(text: &str, base: Option<&Url>) -> Option<Url> {
 
 #[cfg(test)]
 mod tests {
-    use mcp::internal::{WidgetBody, WidgetRead};
-    use model::internal::WidgetState;
+    use mcp::{WidgetBody, WidgetRead};
+    use model::WidgetState;
     use serde_json::json;
 
     use super::*;

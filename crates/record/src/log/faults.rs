@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use assessment::internal::{Assessment, Impact};
+use assessment::{Assessment, Impact};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use verdict::{Ms, Transition};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use assessment::internal::Assessment;
+use assessment::Assessment;
 use serde::Deserialize;
 use verdict::{Ms, Transition};
 

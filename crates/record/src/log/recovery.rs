@@ -1,7 +1,6 @@
 //! Ends a failure in a log when its probes succeeded again, and not when the verdict followed.
 
-use verdict::Ms;
-use verdict::internal::Recovery;
+use verdict::{Ms, Recovery};
 
 use super::{Entry, Log};
 use crate::Service;

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn availability(log: &Log, gaps: &Gaps, now: Ms) -> api_types::internal::Availability {
+fn availability(log: &Log, gaps: &Gaps, now: Ms) -> api_types::Availability {
     let annotations = &Annotations::default();
     let context = Context {
         gaps: &[gaps],

@@ -206,7 +206,7 @@ fn mail_parameters_and_telegram_topics_are_validated() {
 #[test]
 fn a_tenant_selects_the_microsoft_token_endpoint() {
     let url = "smtp://smtp.office365.com?tenant_id=example.com&client_id=a&client_secret=b+~%26";
-    let options = crate::internal::MailOptions::parse(&url.parse().unwrap());
+    let options = crate::MailOptions::parse(&url.parse().unwrap());
     let client = options.unwrap().oauth.unwrap();
     assert_eq!(
         client.token_url,

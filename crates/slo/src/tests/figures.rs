@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::*;
-use crate::internal::{Timing, count};
+use crate::{Timing, count};
 
 /// Counts `probe` once in each interval of some minutes since [`MARCH`].
 pub(super) fn add_probes(series: &mut Series, minutes: Range<u64>, interval: u64, probe: &Probe) {
@@ -117,7 +117,7 @@ fn an_own_error_that_led_to_a_regional_verdict_only_stops_alerting() {
         received_at: MARCH,
         interval: 60,
     };
-    let mut failure = internal::CountedFailure::new(&failed, timing);
+    let mut failure = CountedFailure::new(&failed, timing);
 
     failure.set_excluded(true, "docs", &mut series);
     let counts = series.last(HOUR, MARCH);
@@ -131,11 +131,11 @@ fn an_own_error_that_led_to_a_regional_verdict_only_stops_alerting() {
 #[test]
 fn a_finished_month_keeps_its_objective() {
     let (april, may) = (MARCH + 31 * DAY, MARCH + 61 * DAY);
-    let mut past = internal::Past::default();
+    let mut past = Past::default();
     for (objective, at) in [(99.5, MARCH + DAY), (99.0, april - 1), (70.0, april)] {
         let criteria = Criteria::default();
         assert!(past.set_terms(
-            internal::Terms {
+            Terms {
                 objective,
                 criteria
             },
@@ -172,11 +172,11 @@ fn a_perfect_day_with_maintenance_is_fully_observed() {
 
 #[test]
 fn a_period_is_judged_by_its_own_probes_and_objective() {
-    let mut past = internal::Past::default();
+    let mut past = Past::default();
     for (objective, at) in [(75.0, MARCH), (99.9, MARCH + 5 * DAY)] {
         let criteria = Criteria::default();
         past.set_terms(
-            internal::Terms {
+            Terms {
                 objective,
                 criteria,
             },

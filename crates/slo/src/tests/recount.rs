@@ -2,7 +2,7 @@
 
 use super::figures::add_probes;
 use super::*;
-use crate::internal::{Buckets, Past, Recount, Terms, estimate};
+use crate::{Buckets, Past, Recount, Terms, estimate};
 
 const APRIL: u64 = MARCH + 31 * DAY;
 /// The minutes from the start of March to that of April.

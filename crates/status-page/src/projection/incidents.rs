@@ -9,11 +9,11 @@ mod episode;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::NOTE_REVISION;
 use api_types::incidents::{
     Incident as Internal, IncidentKind, IncidentMember, IncidentSeverity, MemberState,
     TimelineEntry, TimelineEvent,
 };
-use api_types::internal::NOTE_REVISION;
 use resource::StatusPageSpec;
 use verdict::Ms;
 

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentKind, IncidentSeverity};
-use incident::internal::{Author, Engine};
-use incident::{Manual, MonitorInfo, Note, VerdictChange};
+use incident::{Author, Engine, Manual, MonitorInfo, Note, VerdictChange};
 use model::verdict::Verdict::{self, AuthWalled, Degraded, Outage, Regional, Unknown, Up};
 use record::{Annotations, Context, Gaps, Log, Timeline, failing_periods};
 use resource::{ComponentSpec, StatusPageSpec};
@@ -562,7 +561,7 @@ fn an_incident_lasts_as_long_as_in_alerts() {
     for seconds in [1, 59, 60, 327, 3599, 3600, 3661, 90_061] {
         let end = jiff::Timestamp::from_second(seconds).unwrap();
         let shown = crate::wording::elapsed(time(900), end);
-        assert_eq!(shown, model::internal::long_duration(seconds));
+        assert_eq!(shown, model::long_duration(seconds));
     }
 }
 

@@ -8,8 +8,7 @@ use jiff::tz::TimeZone;
 use model::{Outcome, RegionState};
 use record::Timeline;
 use resource::{ComponentSpec, StatusPageSpec};
-use verdict::Ms;
-use verdict::internal::fails_noticed_check;
+use verdict::{Ms, fails_noticed_check};
 
 use super::{DAY, Members, incidents, ms, state, time};
 use crate::{Component, Day, Incident, Page, State, Text, slugs};

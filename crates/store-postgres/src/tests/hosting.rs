@@ -7,12 +7,11 @@ use store::NewTransition;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::DatabaseUrl;
 use crate::connector::Connector;
 use crate::database::{Database, QUERY_TIMEOUT};
-use crate::internal::migrate_and_repair;
 use crate::schema::STEPS;
 use crate::sql::sql;
+use crate::{DatabaseUrl, migrate_and_repair};
 
 const WITHOUT_PRIMARY_KEY: &str = "SELECT count(*) FROM pg_class
     WHERE relnamespace = 'parallax'::regnamespace AND relkind IN ('r', 'p')

@@ -332,7 +332,7 @@ async fn assert_no_session_state(server: &Server, url: &str, store: &PostgresSto
 }
 
 async fn check_pgbouncer(server: Server) {
-    let port = ports::internal::free_address().port();
+    let port = ports::free_address().port();
     server
         .write_file("users", &format!("\"parallax\" \"{PASSWORD}\"\n"))
         .unwrap();

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use store::Kind;
 
 use super::*;
-use crate::OpenError;
-use crate::internal::rotate_key;
+use crate::{OpenError, rotate_key};
 
 /// Enough entries for several pages.
 const ENTRIES: usize = 450;

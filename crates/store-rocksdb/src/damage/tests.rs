@@ -7,9 +7,8 @@ use tempfile::TempDir;
 use super::scan::{BLOCK_BYTES, HEADER_BYTES, log_files};
 use super::*;
 use crate::control::{counter, family};
-use crate::internal::Upgrade;
 use crate::open::open_unchanged;
-use crate::{Durability, Export, Options, RocksStore, keys};
+use crate::{Durability, Export, Options, RocksStore, Upgrade, keys};
 
 const OPTIONS: Options = Options {
     durability: Durability::Process,

@@ -7,8 +7,8 @@ use ::store::{Batch, EvidenceKey, History as _, PIECE_MS, Provenance, RollupKey}
 use delivery::Applied;
 use model::{Outcome, Phase, Step};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use window::{Level, Rollup};
 
 use super::*;
@@ -114,7 +114,7 @@ fn windows(monitor: &MonitorId, n: u64) -> Vec<v1::Record> {
         kind: Some(Kind::Window(window)),
         ..Default::default()
     };
-    let combined = rpc::internal::combine_windows(windows);
+    let combined = rpc::combine_windows(windows);
     combined.into_iter().map(record).collect()
 }
 

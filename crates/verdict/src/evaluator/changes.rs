@@ -29,18 +29,6 @@ impl Evaluator {
         self.is_replaying = true;
     }
 
-    #[doc(hidden)]
-    #[deprecated = "use `begin_replay`"]
-    pub fn begin_reading(&mut self) {
-        self.begin_replay();
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "use `end_replay`"]
-    pub fn end_reading(&mut self, past: &[Transition], now: Ms) {
-        self.end_replay(past, now);
-    }
-
     /// Records that the replay omits the results from before `since`. A fault that some agents see,
     /// or that comes and goes, then does not end until those results would no longer count.
     pub const fn limit_history(&mut self, since: Ms) {

@@ -21,7 +21,7 @@ use crate::{Mesh, Ms, Seen, SelfTest};
 pub struct ProbeResult<'a> {
     /// The agent that ran the probe.
     pub agent: &'a str,
-    /// The outcome, which is inconclusive if it has an [excuse](crate::internal::Excuse::of_probe).
+    /// The outcome, which is inconclusive if it has an [excuse](crate::Excuse::of_probe).
     pub seen: &'a Seen,
     /// The status of a failing response. `None` also for a 429 that states this client's quota.
     pub http_status: Option<u16>,

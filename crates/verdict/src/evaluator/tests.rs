@@ -7,12 +7,12 @@ use model::{CheckId, Failure, Outcome, Phase, Reason, RegionState, Step};
 use proptest::prelude::*;
 
 use super::*;
-use crate::internal::{AddressReport, ProbeResult, handle_result, handle_slow_probe};
 use crate::mesh::{Agreement, Attested, SelfTest};
 use crate::stages::evidence::{Observation, SELF_TEST_TIMEOUT, Timing, Vote};
 use crate::stages::view::{LevelTally, Onset, Tally};
 use crate::types::MAX_PAUSE;
 use crate::witness::Witness;
+use crate::{AddressReport, ProbeResult, handle_result, handle_slow_probe};
 
 mod addresses;
 mod background_faults;
@@ -356,7 +356,7 @@ impl World {
                     eras: None,
                     seen: &seen,
                     http_status: None,
-                    host: crate::internal::HostFacts::default(),
+                    host: crate::HostFacts::default(),
                     addresses: (self.addresses)(index, &seen),
                     timing: Some((self.timing)(index, seen.began)),
                     are_calls_paused: false,

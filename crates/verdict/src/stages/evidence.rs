@@ -1,7 +1,7 @@
 //! What the agents have reported: votes, samples, latencies, edges and server versions.
 
 /// Serialises the fields of a struct without their names, because there can be ten million of it.
-/// The order is part of the stored form of [`Baselines`](crate::internal::Baselines).
+/// The order is part of the stored form of [`Baselines`](crate::Baselines).
 macro_rules! stored_as_tuple {
     ($name:ident { $($field:ident),+ } $(without $($skipped:ident),+)?) => {
         impl serde::Serialize for $name {

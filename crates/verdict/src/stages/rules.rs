@@ -32,7 +32,7 @@ pub(crate) mod streaks;
 mod unknown;
 pub(crate) mod weak;
 
-use model::internal::login;
+use model::login;
 use model::verdict::Verdict;
 
 use super::evidence::Ending;

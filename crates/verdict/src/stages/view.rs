@@ -2,9 +2,8 @@
 
 mod tally;
 
-use model::internal::login;
 use model::verdict::{Fault, Verdict};
-use model::{Reason, Step};
+use model::{Reason, Step, login};
 
 use super::evidence::{Addresses, Ballots, DnsAnswers, Edges, Path, Samples, ServerVersions, Vote};
 use super::witnesses::Witnesses;

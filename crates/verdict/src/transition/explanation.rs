@@ -2,9 +2,9 @@
 
 mod weakness;
 
-use model::internal::{failure, hosted, phrase_of_code};
 use model::monitor::OutageRule;
 use model::verdict::{Flag, Verdict};
+use model::{failure, hosted, phrase_of_code};
 
 use super::explanation_list::Explanations;
 use super::{Evidence, Group, Said, Share};

@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use model::internal::failure as failure_phrase;
-use model::{Reason, Step};
+use model::{Reason, Step, failure as failure_phrase};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

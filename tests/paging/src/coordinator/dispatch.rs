@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use api_types::failures::IncidentDetail;
 use incident::Write;
-use notify::internal::plain_text;
 use notify::outbox::Dispatch;
+use notify::plain_text;
 use serde_json::json;
 
 use super::{Coordinator, Finished, resources};
@@ -148,8 +148,7 @@ impl Coordinator {
             response.map(|(status, after)| (status, after.map(Duration::from_millis)))
         };
         let (spec, state) = (&dispatch.channel.spec, &dispatch.state);
-        let attempt =
-            notify::internal::attempt(spec, &dispatch.notification, state, now, &mut post);
+        let attempt = notify::attempt(spec, &dispatch.notification, state, now, &mut post);
         (duration, Finished(dispatch, attempt))
     }
 }

@@ -2,12 +2,11 @@
 
 use std::task::{Context, Poll, Waker};
 
-use alerting::internal::{BlockedAddress, Diagnosis, Facts, MonitorState};
+use alerting::{BlockedAddress, Diagnosis, Facts, MonitorState};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
-use assessment::internal::{Access, Credential, access};
-use incident::MonitorInfo;
-use incident::internal::Known;
+use assessment::{Access, Credential, access};
+use incident::{Known, MonitorInfo};
 use model::MonitorOptions;
 use model::monitor::WarningKind;
 use verdict::Transition;

@@ -6,12 +6,12 @@ use api_types::Time;
 use api_types::deploys::{Deploy, DeployKind, DeployRequest};
 use api_types::gate_evidence::Decision;
 use api_types::gates::GateRequest;
-use assessment::internal::{Downtime, excluded_agents};
-use deploy_gate::internal::{
+use assessment::{Downtime, excluded_agents};
+use deploy_gate::{
     AgentState, BaselineReader, History, Interruption, Observation, PastProbe, Watch, gate_key,
     marker_key, update_marker,
 };
-use incident::internal::Known;
+use incident::Known;
 use model::Period;
 use model::monitor::{ErrorRateSpec, GateSpec};
 use model::verdict::Verdict;

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use api_types::deploys::DeployKind;
 use api_types::incidents::{IncidentKind, IncidentSeverity};
-use api_types::internal::{Availability, Outage};
-use incident::internal::Author;
-use incident::{Manual, Note};
+use api_types::{Availability, Outage};
+use incident::{Author, Manual, Note};
 
 use super::{Coordinator, GateAnswer, monitor_info};
 use crate::Ms;

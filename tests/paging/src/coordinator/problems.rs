@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use alerting::internal::{Findings, Inputs, NetworkState, ToolChange, ToolList};
-use assessment::internal::Credential;
+use alerting::{Findings, Inputs, NetworkState, ToolChange, ToolList};
+use assessment::Credential;
 use model::contract::Drift;
-use notify::internal::{Coverage, Watched, channel_alarms};
+use notify::{Coverage, Watched, channel_alarms};
 
 use super::facts::credential;
 use super::resources::labels;

@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 
-use alerting::internal::{
+use alerting::{
     MAX_LEAD_IN, Origin, SloAlerts, Tracker, apply_grade, has_led_to_outage, lead_in, period,
 };
 use model::Outcome;
-use slo::internal::{Alerts, Grade, Sample, Timing, count, is_countable, mark_paged, staleness};
-use slo::{Counts, Criteria, Objective, Period, Probe, Series, Witness};
+use slo::{
+    Alerts, Counts, Criteria, Grade, Objective, Period, Probe, Sample, Series, Timing, Witness,
+    count, is_countable, mark_paged, staleness,
+};
 use verdict::Seen;
 
 use super::verdicts::{AGENTS, Verdicts};

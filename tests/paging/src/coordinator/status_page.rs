@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 
 use api_types::incidents::Incident;
-use api_types::internal::{Availability, Outage};
+use api_types::{Availability, Outage};
 use model::verdict::Verdict;
 use record::{Annotations, Context, Gaps, Log, Timeline};
 use resource::{ComponentSpec, StatusPageSpec};
-use status_page::Page;
-use status_page::internal::{Members, Timelines, View};
-use verdict::Transition;
-use verdict::internal::AccessHistory;
+use status_page::{Members, Page, Timelines, View};
+use verdict::{AccessHistory, Transition};
 
 use super::store::reread;
 use super::verdicts::Verdicts;

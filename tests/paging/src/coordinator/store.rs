@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alerting::internal::Graces;
+use alerting::Graces;
 use incident::{Header, Record, Subject, Track};
 use notify::outbox::Table;
 

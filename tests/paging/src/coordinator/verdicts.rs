@@ -2,14 +2,13 @@
 
 use std::collections::VecDeque;
 
-use alerting::internal::{AgentState, Graces, Sight};
+use alerting::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
-use verdict::internal::{
-    FindingList, ProbeResult, SelfTestResult, finding_list, handle_result, handle_self_test,
-    handle_slow_probe, has_lost_route, may_have_relapsed, overdue_evidence, removes_vote,
-    restore_agent, unserved_since,
+use verdict::{
+    Ask, Call, Evaluator, FindingList, Mesh, Policy, ProbeResult, Seen, SelfTestResult, Transition,
+    Witness, finding_list, handle_result, handle_self_test, handle_slow_probe, has_lost_route,
+    may_have_relapsed, overdue_evidence, removes_vote, restore_agent, unserved_since,
 };
-use verdict::{Ask, Call, Evaluator, Mesh, Policy, Seen, Transition, Witness};
 
 use super::Upload;
 use crate::agents::{TOOL, has_failed, status};
@@ -156,7 +155,7 @@ impl Verdicts {
             entry.evidence.clear();
         }
         entry.is_paused = monitor.is_paused;
-        if let Some(transition) = verdict::internal::pause(evaluator, monitor.is_paused, now) {
+        if let Some(transition) = verdict::pause(evaluator, monitor.is_paused, now) {
             entry.transitions.insert(0, transition.clone());
             self.feed.push_back((index, transition));
         }
@@ -294,7 +293,7 @@ impl Verdicts {
             has_lost_route: has_lost_route(evaluator),
             is_loopback: false,
             was_never_allowed: false,
-            was_never_supported: verdict::internal::was_never_supported(evaluator),
+            was_never_supported: verdict::was_never_supported(evaluator),
         })
     }
 

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use alerting::internal::Trouble as Warning;
-use api_types::internal::HostFault;
+use alerting::Trouble as Warning;
+use api_types::HostFault;
 use model::verdict::{Fault, Verdict};
-use verdict::internal::Excuse;
+use verdict::Excuse;
 
 use super::Order;
 use crate::history::{Channel, Step, Target};

@@ -1,7 +1,6 @@
 //! The agents: their probes, their pauses, and the results that they buffer.
 
-use verdict::internal::HostFacts;
-use verdict::{Ask, Seen, SelfTest};
+use verdict::{Ask, HostFacts, Seen, SelfTest};
 
 use super::{Event, World};
 use crate::coordinator::{Request, Upload};

@@ -1,6 +1,6 @@
 //! Plays a story of the table of pairs, and records what people were told.
 
-use api_types::internal::{Availability, Outage};
+use api_types::{Availability, Outage};
 
 use super::{Event, TICK, World};
 use crate::destinations::{Content, Notice, Service};

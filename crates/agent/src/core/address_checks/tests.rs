@@ -71,7 +71,7 @@ fn checks(outcome: &v1::ProbeOutcome) -> Vec<(u8, v1::Reason, bool, bool)> {
 #[tokio::test]
 async fn outcomes_name_the_addresses_that_fail() {
     use v1::Reason::{TcpRefused, TlsTimeout, Upstream5xx};
-    let port = ports::internal::free_address().port();
+    let port = ports::free_address().port();
     let closed = second_outcome("https", port).await;
     assert_eq!(
         checks(&closed),

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use rpc::internal::v1::record::Kind;
+use rpc::v1::record::Kind;
 
 use super::*;
 use crate::clock::Clock;

@@ -1,8 +1,8 @@
 //! Records what a finished probe shows about the server's protocol eras.
 
 use model::{Era, Report};
-use probe::internal::OtherEra;
-use rpc::internal::v1;
+use probe::OtherEra;
+use rpc::v1;
 
 use super::{Cause, Core, FinishedProbe, now};
 use crate::record::micros;

@@ -1,6 +1,6 @@
 //! Chooses the optional checks of one probe.
 
-use probe::internal::Extras;
+use probe::Extras;
 
 use crate::core::{Core, now};
 use crate::item::Item;

@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use dial::internal::{LocalFailure, LocalFailures};
+use dial::{LocalFailure, LocalFailures};
 use model::Report;
-use rpc::internal::v1;
+use rpc::v1;
 use tokio_util::sync::CancellationToken;
 
 use super::{Core, FinishedProbe, now};

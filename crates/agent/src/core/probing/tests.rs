@@ -3,7 +3,7 @@ use crate::config::Config;
 use crate::core::tests::{closed, config, core, schedule, schedule_with_calls, spooled};
 use crate::link::LinkEvent;
 use crate::probe_pool::{CONFIRMATION_RESERVE, MAX_OVERLAPPING};
-use rpc::internal::v1::record::Kind;
+use rpc::v1::record::Kind;
 use std::io::{Read as _, Write as _};
 
 /// A response size above the allowance that each probe has outside the shared budget.

@@ -5,8 +5,8 @@ use crate::link::LinkEvent;
 use crate::tool_lists::ListComparer;
 use mcp::Listing;
 use model::Report;
-use rpc::internal::v1;
-use rpc::internal::v1::record::Kind;
+use rpc::v1;
+use rpc::v1::record::Kind;
 use serde_json::json;
 use std::time::Duration;
 

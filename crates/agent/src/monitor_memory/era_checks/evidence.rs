@@ -4,8 +4,8 @@
 use std::time::Instant;
 
 use model::Era;
-use probe::internal::OtherEra;
-use rpc::internal::{convert, v1};
+use probe::OtherEra;
+use rpc::{convert, v1};
 
 use super::{EraChecks, ListHistory};
 
@@ -81,7 +81,7 @@ impl EraChecks {
 #[cfg(test)]
 mod tests {
     use model::Step;
-    use probe::internal::EraFailure;
+    use probe::EraFailure;
 
     use super::*;
 

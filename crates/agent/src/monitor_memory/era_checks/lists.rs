@@ -2,8 +2,8 @@
 //!
 //! A *streak* is a series of checks in which each era gave one and the same list, and the two differed.
 
-use mcp::internal::Depth;
-use probe::internal::{ListDifference, OtherEra};
+use mcp::Depth;
+use probe::{ListDifference, OtherEra};
 
 /// The streak that makes a fault. Random routing continues a streak in at most one check of four.
 const STREAK_TO_BLAME: u8 = 12;

@@ -4,10 +4,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
 use dial::Dialer;
-use mcp::internal::Depth;
+use mcp::Depth;
 use model::Report;
-use probe::internal::{OtherEra, check_other_era, may_be_modern_fault};
-use probe::{Job, Survey};
+use probe::{Job, OtherEra, Survey, check_other_era, may_be_modern_fault};
 use tokio_util::sync::CancellationToken;
 
 /// The longest time by which a check delays the report of a failure.

@@ -1,17 +1,16 @@
 use std::task::{Context, Poll, Waker};
 
 use api_types::incidents::{Incident, IncidentDeploy};
-use api_types::internal::is_closed_without_recovery;
-use assessment::internal::{Credential, access};
-use incident::internal::{Engine, Known};
-use incident::{MINUTE, MonitorInfo, Ms};
+use api_types::is_closed_without_recovery;
+use assessment::{Credential, access};
+use incident::{Engine, Known, MINUTE, MonitorInfo, Ms};
 use verdict::transition::Said;
 use verdict::{Evidence, Transition};
 
 use super::Symptom::{Loss, SlowNetwork};
 use super::*;
-use crate::internal::{Diagnosis, Findings, MonitorState, Tracker};
 use crate::tests::START;
+use crate::{Diagnosis, Findings, MonitorState, Tracker};
 
 /// Three monitors, and agents that are named after their regions.
 struct Fleet {

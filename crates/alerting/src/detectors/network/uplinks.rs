@@ -4,11 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use assessment::internal::{Assessment, Closure, Concern, uplink_agent, uplink_scope};
-use incident::internal::{Engine, Team, Topic, Update};
-use incident::{Condition, Details, Group, MINUTE, Ms, Observation, Signal, Subject};
+use assessment::{Assessment, Closure, Concern, uplink_agent, uplink_scope};
+use incident::{
+    Condition, Details, Engine, Group, MINUTE, Ms, Observation, Signal, Subject, Team, Topic,
+    Update,
+};
 use model::verdict::Verdict;
-use verdict::internal::{Finding, Symptom};
+use verdict::{Finding, Symptom};
 
 use super::{NetworkState, evidence};
 use crate::detectors::Detection;

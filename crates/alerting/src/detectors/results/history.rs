@@ -1,8 +1,8 @@
 //! Decides from the probes of all agents whether a monitor's tools keep returning errors.
 
 use incident::Ms;
-use model::internal::{ErrorResult, MAX_ERROR_RESULTS};
 use model::monitor::CallSpec;
+use model::{ErrorResult, MAX_ERROR_RESULTS};
 use serde::{Deserialize, Serialize};
 
 /// Errors must last this long, so that the restart of a back end does not warn.

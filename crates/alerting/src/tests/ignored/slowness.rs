@@ -1,6 +1,6 @@
 //! When the warning about a slow server starts, and how it ends.
 
-use verdict::internal::add_ages;
+use verdict::add_ages;
 
 use super::*;
 

@@ -6,8 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use incident::{MINUTE, Ms};
 use model::report::ServerInfo;
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::Seen;
-use verdict::internal::{AddressReport, Attempt, AttemptKind, Timing};
+use verdict::{AddressReport, Attempt, AttemptKind, Seen, Timing};
 
 pub(super) const TOOL: &str = "lookup";
 pub(super) const A: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));

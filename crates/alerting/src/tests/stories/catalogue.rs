@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::failures::IncidentFailure;
-use assessment::internal::Credential;
+use assessment::Credential;
 use incident::MINUTE;
 use model::Step;
 use model::verdict::{Fault, Verdict};
@@ -11,7 +11,7 @@ use serde_json::{from_value, json};
 use super::agent::TOOL;
 use super::*;
 use crate::burns::{SloAlert, SloAlerts};
-use crate::internal::{
+use crate::{
     Expiries, ExpiryCheck, Findings, ResultState, Sight, ToolChange, ToolList, WidgetCheck,
 };
 

@@ -6,15 +6,13 @@ use std::ops::{Range, RangeInclusive};
 use api_types::incidents::IncidentDeploy;
 use api_types::member_facts::MonitorEdit;
 use api_types::rollout::Rollout;
-use assessment::internal::{Access, Credential, access, rollout_of};
-use incident::internal::Known;
-use incident::{MINUTE, MonitorInfo, Ms, Record};
+use assessment::{Access, Credential, access, rollout_of};
+use incident::{Known, MINUTE, MonitorInfo, Ms, Record};
 use model::MonitorOptions;
-use verdict::internal::rollout;
-use verdict::{Evaluator, Mesh, Policy, Transition, Witness};
+use verdict::{Evaluator, Mesh, Policy, Transition, Witness, rollout};
 
-use crate::internal::{Diagnosis, Facts, Logins, MonitorState, ToolList};
 use crate::tests::{Answer, START};
+use crate::{Diagnosis, Facts, Logins, MonitorState, ToolList};
 
 /// The monitors `m0`, `m1` and so on, each under its own domain.
 pub(super) struct Fleet {
@@ -34,7 +32,7 @@ pub(super) struct Fleet {
     /// The hosting provider of all monitors, if they share one.
     pub(super) hosting: Option<&'static str>,
     pub(super) deploy: Option<IncidentDeploy>,
-    pub(super) upgrade_advice: Option<assessment::internal::Upgrade>,
+    pub(super) upgrade_advice: Option<assessment::Upgrade>,
     pub(super) span: Ms,
     pub(super) now: Ms,
 }
@@ -90,7 +88,7 @@ impl Facts<()> for Fleet {
     fn now(&self) -> Ms {
         self.now
     }
-    fn upgrade_advice(&self, _: &str) -> Option<assessment::internal::Upgrade> {
+    fn upgrade_advice(&self, _: &str) -> Option<assessment::Upgrade> {
         self.upgrade_advice.clone()
     }
     fn state(&self, name: &str) -> Option<MonitorState> {

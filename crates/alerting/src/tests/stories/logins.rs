@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::member_facts::MonitorEdit;
-use assessment::internal::{Credential, IssuerChange};
+use assessment::{Credential, IssuerChange};
 use incident::MINUTE;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Outages of a server that refuses its monitor before and after them.
 
-use assessment::internal::Credential;
-use incident::internal::Author;
+use assessment::Credential;
+use incident::Author;
 use model::Reason::{AuthTokenRejected, Forbidden, RateLimited};
 
 use super::*;

@@ -7,7 +7,7 @@ use model::verdict::Verdict;
 use serde_json::{from_value, json};
 
 use super::*;
-use crate::internal::{Expiries, ExpiryCheck, Findings, ResultState};
+use crate::{Expiries, ExpiryCheck, Findings, ResultState};
 
 /// Returns a monitor whose probes fail from 0 to 900 s.
 fn failing(error: Option<Reason>) -> World {

@@ -1,6 +1,6 @@
 //! What a person's response covers.
 
-use incident::internal::Author;
+use incident::Author;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use api_types::rollout::Rollout;
 
 use super::*;
-use crate::internal::{Behind, ToolChange, ToolList};
+use crate::{Behind, ToolChange, ToolList};
 
 const THREE: &[&str] = &["eu-a", "us-b", "ap-c"];
 

@@ -7,17 +7,15 @@ use std::task::{Context, Poll, Waker};
 
 use api_types::failures::IncidentFailure;
 use api_types::incidents::Incident;
-use incident::internal::Engine;
-use incident::{Ms, Write};
+use incident::{Engine, Ms, Write};
 use resource::{Resource, ResourceSet};
 use serde_json::{from_value, json};
-use verdict::internal::{ProbeResult, finding_list, handle_result};
-use verdict::{Mesh, SelfTest, Transition};
+use verdict::{Mesh, ProbeResult, SelfTest, Transition, finding_list, handle_result};
 
 use super::agent::{Link, Network, Prober};
 use super::fleet::Fleet;
-use crate::internal::{AgentState, Facts, Findings, NetworkState, Pager, PeerPath, Tracker};
 use crate::tests::START;
+use crate::{AgentState, Facts, Findings, NetworkState, Pager, PeerPath, Tracker};
 
 /// Returns a number below 100 that depends only on `input`.
 pub(super) fn roll(input: impl Hash) -> u64 {
@@ -210,7 +208,7 @@ impl World {
                         eras: None,
                         seen: &seen,
                         http_status: None,
-                        host: verdict::internal::HostFacts::default(),
+                        host: verdict::HostFacts::default(),
                         addresses,
                         timing: Some(network.timing()),
                         are_calls_paused: false,
@@ -300,10 +298,10 @@ impl World {
             let headline = dispatch.notification.headline();
             self.log += &format!("{:5} {headline}\n", self.second);
             self.messages
-                .push((headline, notify::internal::plain_text(&dispatch)));
+                .push((headline, notify::plain_text(&dispatch)));
 
             let mut accept = |_: &str, _: &serde_json::Value| Some((200, None));
-            let attempt = notify::internal::attempt(
+            let attempt = notify::attempt(
                 &dispatch.channel.spec,
                 &dispatch.notification,
                 &dispatch.state,

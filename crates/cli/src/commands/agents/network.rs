@@ -1,8 +1,8 @@
 //! The settings that `parallax agents add` puts into a new agent's command.
 
-use api_types::internal::AgentNetwork;
+use api_types::AgentNetwork;
 use clap::Args;
-use dial::internal::proxy_argument;
+use dial::proxy_argument;
 
 use crate::redacting_parser::redacted;
 

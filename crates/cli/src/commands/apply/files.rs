@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::MonitorId;
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
-use resource::internal::{FullDefinition, KEEP_MONITORS, parse_for_apply};
+use resource::{FullDefinition, KEEP_MONITORS, parse_for_apply};
 
 use super::{Error, keep, url_list};
 use crate::maintenance_series::Series;

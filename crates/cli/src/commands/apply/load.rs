@@ -1,8 +1,7 @@
 //! Describes the request load that a monitor puts on its target.
 
 use api_types::monitors::Load;
-use model::Period;
-use model::internal::probes_per_day;
+use model::{Period, probes_per_day};
 
 use crate::table::plural;
 

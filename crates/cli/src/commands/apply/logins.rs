@@ -1,7 +1,7 @@
 //! Finds the servers that need a login, because a client's file rarely says which do.
 
 use futures_util::{StreamExt as _, stream};
-use model::internal::login::{is_advertised, is_challenge};
+use model::login::{is_advertised, is_challenge};
 
 use crate::api::batch::Change;
 use crate::api::{self, Options, monitors};

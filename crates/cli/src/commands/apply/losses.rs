@@ -5,16 +5,14 @@ use std::collections::BTreeMap;
 
 use api_types::apply::AppliedMonitor;
 use api_types::resources::{AppliedResource, ResourceOutcome};
-use model::MonitorSpec;
-use model::internal::HIDDEN;
 use model::monitor::{FieldChange, Secret};
+use model::{HIDDEN, MonitorSpec};
 use serde_json::Value;
 
 use super::{ApplyArgs, Error};
-use crate::api;
 use crate::api::batch::{Change, Sender};
-use crate::prompt;
 use crate::table::text;
+use crate::{api, prompt};
 
 /// What applying deletes, as one sentence for each loss.
 #[derive(Default)]

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::AliasKind;
+use api_types::AliasKind;
 use api_types::monitors::{ManagedBy, Monitor};
 use model::MonitorId;
-use resource::Spec;
-use resource::internal::FullDefinition;
+use resource::{FullDefinition, Spec};
 
 use super::ApplyArgs;
 use super::files::Contents;

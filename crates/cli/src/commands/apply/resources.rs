@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use api_types::resources::{APPLY_PATH, ResourceBatch, ResourceItem, ResourceOutcome};
 use model::MonitorId;
 use model::file::Problems;
-use resource::Kind;
-use resource::internal::FullDefinition;
+use resource::{FullDefinition, Kind};
 
 use super::{ApplyArgs, Error};
 use crate::api::batch::{Change, is_unknown_route};

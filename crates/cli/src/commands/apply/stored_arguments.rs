@@ -1,7 +1,7 @@
 //! Fills in the stored tool arguments that a file has left out. A replica of release 0.10.0 would
 //! store the redaction marker in their place.
 
-use model::internal::{HIDDEN, keep_url_secrets};
+use model::{HIDDEN, keep_url_secrets};
 
 use crate::api::batch::Change;
 use crate::api::{Options, monitors};

@@ -6,7 +6,7 @@ mod sheet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 
-use api_types::internal::AliasKind;
+use api_types::AliasKind;
 use input::text::{EncodingError, trim};
 use model::file::{MAX_FILE_BYTES, MAX_MONITOR_BYTES, MAX_MONITORS, Position, Problems};
 use model::{MonitorDefinition, MonitorId};

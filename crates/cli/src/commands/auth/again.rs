@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use api_types::internal::{SavedServerLogin, ServerLogin, ServerLoginCallback, ServerLoginRequest};
+use api_types::{SavedServerLogin, ServerLogin, ServerLoginCallback, ServerLoginRequest};
 use auth::Secret;
 use auth::login::BadCallback;
 use model::MonitorId;

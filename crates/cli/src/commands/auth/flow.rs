@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 
-use api_types::internal::{CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK};
-use auth::internal::{LoginError, Remedy, UserTokens, begin_login, login_scopes, removable_scopes};
+use api_types::{CLIENT_DOCUMENT_PATH, LOOPBACK_CALLBACK};
 use auth::login::{self, Login, Request};
-use auth::{Client, Home, Net, Proof, Secret, Way};
+use auth::{
+    Client, Home, LoginError, Net, Proof, Remedy, Secret, UserTokens, Way, begin_login,
+    login_scopes, removable_scopes,
+};
 use clap::Args;
 use dial::{Dialer, Origin};
 use model::TargetUrl;

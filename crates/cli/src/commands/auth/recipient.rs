@@ -3,7 +3,7 @@
 use api_types::apply::ApplyRequest;
 use api_types::credential::CredentialRequest;
 use api_types::monitors::{ManagedBy, Monitor};
-use auth::internal::UserTokens;
+use auth::UserTokens;
 use auth::place::canonical;
 use model::monitor::{Authorization, Grant, Secret};
 use model::{MonitorDefinition, MonitorId, TargetUrl};

@@ -1,8 +1,7 @@
 //! Checks whether the coordinator's agents work.
 
-use api_types::Lenient;
 use api_types::agents::{Agent, AgentListDetail};
-use api_types::internal::SilentAgents;
+use api_types::{Lenient, SilentAgents};
 use model::verdict::Fault;
 
 use super::{Check, CheckResult};

@@ -1,6 +1,6 @@
 //! Formats exported rows as CSV (RFC 4180) that is safe to open in a spreadsheet.
 
-use api_types::internal::csv_text as text;
+use api_types::csv_text as text;
 use serde_json::Value;
 
 /// The columns for `--of evidence`. A dot separates the names of nested fields.

@@ -2,9 +2,8 @@
 
 use api_types::gates::GateRequest;
 use clap::Args;
-use model::internal::parse_warmup;
 use model::monitor::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
-use model::{MonitorId, Period};
+use model::{MonitorId, Period, parse_warmup};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 

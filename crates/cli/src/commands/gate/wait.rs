@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
 use api_types::gates::GateRequest;
-use api_types::internal::GateDetail;
 use clap::Args;
 use model::Period;
 use tokio::time::{Instant, sleep, sleep_until};

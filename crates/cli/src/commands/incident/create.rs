@@ -1,7 +1,7 @@
 //! `parallax incident create`: opens a manual incident, or declares an outage that has ended.
 
 use api_types::incidents::{Incident, IncidentSeverity, NewIncident};
-use api_types::internal::time_zone;
+use api_types::time_zone;
 use clap::{ArgGroup, Args};
 use jiff::tz::TimeZone;
 use model::Period;

@@ -1,7 +1,7 @@
 //! Formats the failures that an incident keeps.
 
 use api_types::failures::{IncidentDetail, IncidentFailure};
-use model::internal::response::MAX_BODY_BYTES;
+use model::response::MAX_BODY_BYTES;
 
 use crate::table::{join, prose, seconds, text};
 use crate::wrap;

@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentList, IncidentMember, IncidentSeverity, TimelineEntry, TimelineEvent,
 };
-use api_types::internal::{
-    course, ended_at, has_ended_without_recovery, highest_severity, recovered_at, with_note_numbers,
-};
 use api_types::member_facts::MemberFacts;
-use model::internal::short_duration;
+use api_types::{
+    Time, course, ended_at, has_ended_without_recovery, highest_severity, recovered_at,
+    with_note_numbers,
+};
+use model::short_duration;
 
 use crate::table::{age, columns, join, plural, prose, seconds, table, text};
 use crate::{style, wrap};

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use api_types::apply::ApplyRequest;
-use api_types::internal::{AliasKind, StatusDetail, unwatched_in};
 use api_types::status::Status;
+use api_types::{AliasKind, StatusDetail, unwatched_in};
 use clap::Args;
-use model::internal::cold_start;
-use model::internal::login::is_advertised;
+use model::login::is_advertised;
 use model::verdict::Verdict;
-use model::{MonitorDefinition, MonitorId, Period, Report, TargetUrl};
+use model::{MonitorDefinition, MonitorId, Period, Report, TargetUrl, cold_start};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

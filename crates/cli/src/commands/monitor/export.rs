@@ -6,7 +6,7 @@ use api_types::monitors::{ManagedBy, Monitor};
 use clap::Args;
 use model::file::{Format, MAX_FILE_BYTES, MAX_MONITORS};
 
-use model::internal::export_problem;
+use model::export_problem;
 use resource::Kind;
 
 use super::Error;

@@ -1,14 +1,12 @@
 //! `parallax monitor add --login`: obtains a person's tokens for a new monitor.
 
-use auth::TokenSet;
-use auth::internal::UserTokens;
 use auth::login::Request;
+use auth::{TokenSet, UserTokens};
 use clap::Args;
 use dial::{Dialer, DialerOptions};
-use model::internal::Usage;
 use model::monitor::{Grant, Secret};
-use model::{CheckId, MonitorDefinition, Period, Severity};
-use probe::internal::Template;
+use model::{CheckId, MonitorDefinition, Period, Severity, Usage};
+use probe::Template;
 use serde_json::{Value, json};
 
 use super::Error;

@@ -2,8 +2,7 @@
 
 use clap::Args;
 use model::file::{self, DefinitionFile, Format, Problems, Source};
-use model::internal::clear_preset_span;
-use model::{MonitorDefinition, MonitorId};
+use model::{MonitorDefinition, MonitorId, clear_preset_span};
 use serde_json::{Map, Value, json};
 
 use super::Error;

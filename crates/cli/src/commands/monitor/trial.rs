@@ -1,8 +1,7 @@
 //! `parallax monitor edit --try`: makes the monitor's agents try an edit before it is saved.
 
-use api_types::internal::MonitorTrial;
-use model::internal::{has_assertion, slow_call};
-use model::{MonitorDefinition, MonitorId};
+use api_types::MonitorTrial;
+use model::{MonitorDefinition, MonitorId, has_assertion, slow_call};
 
 use super::Error;
 use super::probe::{REQUEST_TIMEOUT, evaluate};

@@ -3,8 +3,7 @@
 use std::io::Read as _;
 
 use clap::Args;
-use resource::Kind;
-use resource::internal::Logo;
+use resource::{Kind, Logo};
 use serde_json::{Value, json};
 
 use crate::api::{Error, Options};

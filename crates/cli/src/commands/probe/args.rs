@@ -6,11 +6,10 @@ use std::path::PathBuf;
 use super::expectations::Expectations;
 use clap::ValueEnum;
 use mcp::Plan;
-use model::internal::has_hidden_part;
 use model::monitor::CallSpec;
 use model::period::PeriodError;
 use model::target::TargetUrlError;
-use model::{CheckId, EraPolicy, Period, Severity, TargetUrl};
+use model::{CheckId, EraPolicy, Period, Severity, TargetUrl, has_hidden_part};
 
 use super::assertions::Assertions;
 use super::load::LoadArgs;

@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use contract::internal::{add_growth, diff_with_findings, review, with_requirements};
-use contract::{Lock, LockError, Seen, Surface};
-use mcp::Listing;
-use mcp::internal::ListWait;
+use contract::{
+    Lock, LockError, Seen, Surface, add_growth, diff_with_findings, review, with_requirements,
+};
+use mcp::{ListWait, Listing};
 use model::contract::{BaselineReport, ContractReport, Drift};
-use model::internal::ToolReview;
-use model::internal::login::is_only_login;
+use model::login::is_only_login;
 use model::report::CheckReport;
-use model::{CheckId, Failure, MonitorOptions, Outcome, Phase, Reason, Report, Severity, Step};
+use model::{
+    CheckId, Failure, MonitorOptions, Outcome, Phase, Reason, Report, Severity, Step, ToolReview,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{exit, output, style};

@@ -2,13 +2,12 @@
 
 use std::net::IpAddr;
 
-use dial::internal::{DnsFacts, dns_facts};
-use dial::{Alpn, Dialer, Endpoint, Family};
-use model::internal::Usage;
+use dial::{Alpn, Dialer, DnsFacts, Endpoint, Family, dns_facts};
 use model::monitor::AddressFamily;
-use model::{CheckId, Class, Failure, MonitorDefinition, Outcome, Phase, Reason, Report, Severity};
-use probe::Job;
-use probe::internal::{Template, TemplateError};
+use model::{
+    CheckId, Class, Failure, MonitorDefinition, Outcome, Phase, Reason, Report, Severity, Usage,
+};
+use probe::{Job, Template, TemplateError};
 use tokio::time::timeout;
 
 use super::baseline::record_violation;

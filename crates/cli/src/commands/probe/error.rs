@@ -1,6 +1,6 @@
 //! The errors of `parallax probe`, and their exit statuses.
 
-use probe::internal::TemplateError;
+use probe::TemplateError;
 
 use super::{UsageError, baseline, credential, expectations, headers};
 use crate::output::SaveError;

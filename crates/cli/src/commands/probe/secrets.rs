@@ -1,8 +1,7 @@
 //! Hides the credentials in the user's URLs and tool arguments from the result of a probe.
 
-use model::Report;
-use model::internal::UrlSecrets;
 use model::regional::RegionalProbe;
+use model::{Report, UrlSecrets};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -1,10 +1,8 @@
 //! Probes the target of a monitor from this host.
 
 use dial::{Dialer, DialerOptions};
-use model::internal::Usage;
-use model::{MonitorDefinition, Report};
-use probe::Contact;
-use probe::internal::{Surveyed, Template, run as run_probe};
+use model::{MonitorDefinition, Report, Usage};
+use probe::{Contact, Surveyed, Template, run_with};
 use tokio_util::sync::CancellationToken;
 
 use super::claude::NetworkRules;
@@ -53,7 +51,7 @@ pub(crate) async fn try_monitor(
 
     let Surveyed {
         survey, readings, ..
-    } = run_probe(
+    } = run_with(
         &template.dialer(&dialer),
         job.clone(),
         &template.extras.with_other_era(),

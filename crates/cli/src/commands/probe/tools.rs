@@ -6,7 +6,7 @@ use clap::Arg;
 use clap::parser::ValueSource;
 use model::TargetUrl;
 use model::argument_secrets::argument_secrets;
-use model::internal::response::url_secrets;
+use model::response::url_secrets;
 use serde_json::{Map, Value};
 
 use super::args::{Args, UsageError};

@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 
 use dial::Dialer;
-use mcp::Listing;
-use mcp::internal::widget_uris;
-use model::internal::login::is_only_login;
-use model::internal::{Widget, WidgetReport};
-use model::{Application, CheckId, Outcome, Reason, Report, Severity};
-use probe::Job;
-use probe::internal::{WidgetUris, check_widgets};
+use mcp::{Listing, widget_uris};
+use model::login::is_only_login;
+use model::{Application, CheckId, Outcome, Reason, Report, Severity, Widget, WidgetReport};
+use probe::{Job, WidgetUris, check_widgets};
 use tokio_util::sync::CancellationToken;
 
 use super::baseline::record_violation;

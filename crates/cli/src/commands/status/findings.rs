@@ -1,6 +1,6 @@
 //! A monitor's network findings and addresses.
 
-use api_types::internal::StatusDetail;
+use api_types::StatusDetail;
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 
 use crate::table::{join, optional, prose, seconds, table, text, when};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::Incident;
-use api_types::internal::{StatusDetail, without_check_ids};
 use api_types::statuses::OnlyChecks;
-use model::internal::phrase_of_code;
+use api_types::{StatusDetail, without_check_ids};
+use model::phrase_of_code;
 use model::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Map, Value};

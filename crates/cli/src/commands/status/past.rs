@@ -1,7 +1,7 @@
 //! `parallax status MONITOR --at TIME`.
 
-use api_types::internal::PastStatus;
-use model::internal::phrase_of_code;
+use api_types::PastStatus;
+use model::phrase_of_code;
 use serde_json::Value;
 
 use super::StatusArgs;

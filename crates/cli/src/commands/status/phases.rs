@@ -1,8 +1,6 @@
 //! The tables of each region's time by phase, and of each tool's latency.
 
-use api_types::internal::{
-    PhasePercentiles, REGION_PHASES, RegionPhases, StatusDetail, ToolLatency,
-};
+use api_types::{PhasePercentiles, REGION_PHASES, RegionPhases, StatusDetail, ToolLatency};
 
 use crate::table::{optional, table, text};
 

@@ -1,6 +1,6 @@
 //! The regions in which a monitor's probes are slower than usual.
 
-use api_types::internal::StatusDetail;
+use api_types::StatusDetail;
 
 use crate::table::{millis, text};
 

@@ -1,7 +1,7 @@
 //! The open incidents that a monitor's verdict does not show.
 
+use api_types::StatusDetail;
 use api_types::incidents::{Incident, IncidentList, MemberState};
-use api_types::internal::StatusDetail;
 use model::verdict::Verdict;
 
 use crate::api::{Options, Request};

@@ -4,8 +4,7 @@
 use api_types::apply::ApplyRequest;
 use api_types::monitors::{ManagedBy, Monitor, PutChange};
 use http::StatusCode;
-use model::internal::{UrlSecrets, keep_url_secrets};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorId, MonitorSpec, UrlSecrets, keep_url_secrets};
 use serde_json::{Value, json};
 
 use super::VerifyArgs;

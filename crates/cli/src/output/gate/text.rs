@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use api_types::Time;
 use api_types::gate_evidence::{Decision, ShareTest};
 use api_types::gates::Gate;
-use api_types::internal::GateDetail;
+use api_types::{GateDetail, Time};
 use model::monitor::GateSpec;
 
 use crate::table::{join, plural, prose, seconds, table, text};

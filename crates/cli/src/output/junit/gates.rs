@@ -1,8 +1,8 @@
 //! JUnit XML for deploy gates: one suite per gate, with a test case for its decision and for each
 //! condition. A rollback is a failure, and any other decision except a promotion is an error.
 
+use api_types::GateDetail;
 use api_types::gate_evidence::{ConditionState, Decision, GateCondition};
-use api_types::internal::GateDetail;
 
 use super::{Case, CaseResult, Suite, document};
 use crate::output::gate::text;

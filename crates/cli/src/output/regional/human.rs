@@ -3,16 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use model::internal::failure as failure_phrase;
+use model::failure as failure_phrase;
 use model::regional::RegionalResult;
 
 use super::document::{describe, from};
 use super::{Regional, RegionalRun};
-use crate::exit;
-use crate::human;
 use crate::style::{Canvas, Tone};
-use crate::table::aligned;
-use crate::table::millis;
+use crate::table::{aligned, millis};
+use crate::{exit, human};
 
 /// Maximum number of reports shown in full. The JSON output has the rest.
 const MAX_REPORTS: usize = 4;

@@ -15,10 +15,9 @@ use telemetry::signal::Hangup;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::ApiKeys;
 use super::record::KeyRecord;
 use super::scope::Scope;
-use super::{PREFIX, split_key, write_record};
+use super::{ApiKeys, PREFIX, split_key, write_record};
 use crate::base::table::read_or_empty;
 use crate::base::token_hash;
 

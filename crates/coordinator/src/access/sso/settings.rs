@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 
-use auth::internal::RelyingParty;
-use auth::{Client, Proof, Secret};
+use auth::{Client, Proof, RelyingParty, Secret};
 use dial::Proxy;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value, json};

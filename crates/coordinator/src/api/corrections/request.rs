@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use api_types::internal::{NewCorrection, local_end, local_time, time_zone};
+use api_types::{NewCorrection, local_end, local_time, time_zone};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use model::monitor::FieldError;

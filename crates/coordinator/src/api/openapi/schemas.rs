@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use api_types::internal::AddedField;
+use api_types::AddedField;
 use schemars::Schema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::transform::transform_subschemas;

@@ -6,8 +6,7 @@ use api_types::resources::{
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use model::monitor::{FieldError, is_id};
-use resource::internal::{OptionSet, Options};
-use resource::{Batch, Effect, Kind, Owner, Put, Reason, Rejection};
+use resource::{Batch, Effect, Kind, OptionSet, Options, Owner, Put, Reason, Rejection};
 
 use super::{lockout, may_change, problem, put_change, warnings};
 use crate::access::audit::{Call, Calls};

@@ -1,6 +1,6 @@
 //! The operations that correct or erase the past.
 
-use api_types::internal::{DeclaredCorrection, DeclaredCorrections, NewCorrection};
+use api_types::{DeclaredCorrection, DeclaredCorrections, NewCorrection};
 use http::StatusCode;
 
 use super::{CREATED, INVALID, NO_CONTENT, OK, text};

@@ -1,8 +1,8 @@
 //! The operations that define, pause and delete monitors and read their verdicts.
 
+use api_types::StatusDetail;
 use api_types::apply::{ApplyOutcome, ApplyRequest};
 use api_types::credential::CredentialRequest;
-use api_types::internal::StatusDetail;
 use api_types::monitors::{Monitor, MonitorList, MonitorRequest};
 use api_types::recipients::Recipients;
 use api_types::transitions::TransitionList;

@@ -1,6 +1,6 @@
 //! The operations that probe a server on demand.
 
-use api_types::internal::MonitorTrial;
+use api_types::MonitorTrial;
 use api_types::probes::{MonitorProbe, ProbeRequest, RegionalProbe};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! The operations for uptime reports, past states and bug reports.
 
 use api_types::health::DescribedSettings;
-use api_types::internal::{PastStatus, UptimeReport};
+use api_types::{PastStatus, UptimeReport};
 use serde_json::json;
 
 use super::{INVALID, OK, text};

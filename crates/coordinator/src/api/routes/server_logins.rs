@@ -1,6 +1,6 @@
 //! The operations that repeat a monitor's login.
 
-use api_types::internal::{SavedServerLogin, ServerLogin, ServerLoginCallback, ServerLoginRequest};
+use api_types::{SavedServerLogin, ServerLogin, ServerLoginCallback, ServerLoginRequest};
 
 use super::*;
 use crate::api::server_logins;

@@ -1,6 +1,6 @@
 //! The operations for the state of status pages.
 
-use api_types::internal::ObservedPage;
+use api_types::ObservedPage;
 use http::StatusCode;
 
 use super::{NO_CONTENT, OK};

@@ -1,16 +1,15 @@
 //! Writes the `why` of a status: the verdict's explanation, and what only the coordinator knows.
 
-use api_types::internal::{ToolLatency, Unwatched};
 use api_types::maintenance::Maintenance;
 use api_types::status::TraceComparison;
-use assessment::internal::{Number, ahead_sentence, behind_headline, is_serving};
-use model::internal::login::ONLY_LOGIN;
-use model::internal::{class_name, with_status};
+use api_types::{ToolLatency, Unwatched};
+use assessment::{Number, ahead_sentence, behind_headline, is_serving};
+use model::login::ONLY_LOGIN;
 use model::monitor::WarningKind;
 use model::verdict::Verdict;
-use model::{Monitor, Reason};
-use verdict::internal::{PAUSED_EXPLANATION, VerdictCause, sentence_without_error};
+use model::{Monitor, Reason, class_name, with_status};
 use verdict::transition::sentence_with_share;
+use verdict::{PAUSED_EXPLANATION, VerdictCause, sentence_without_error};
 
 use crate::diagnostics::traceroute;
 use crate::monitors::maintenance;

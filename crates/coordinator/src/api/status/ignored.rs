@@ -1,8 +1,8 @@
 //! Marks the parts of a status whose warnings the monitor ignores.
 
 use api_types::network_findings::NetworkFinding;
-use assessment::internal::{Concern, Symptom};
-use incident::internal::Ignorable;
+use assessment::{Concern, Symptom};
+use incident::Ignorable;
 use model::monitor::WarningKind;
 use model::verdict::Verdict;
 use verdict::evaluator::CurrentVerdict;

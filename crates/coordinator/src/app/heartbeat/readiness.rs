@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use notify::internal::{Unready, Watched};
+use notify::{Unready, Watched};
 use resource::Kind;
 
 use crate::control::voters::live_voters;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use store::DynStore;
-use store_postgres::PostgresStore;
-use store_postgres::internal::allows_window_parts;
+use store_postgres::{PostgresStore, allows_window_parts};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 

@@ -6,8 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use store_postgres::PostgresStore;
-use store_postgres::internal::{allow_window_parts, allows_window_parts};
+use store_postgres::{PostgresStore, allow_window_parts, allows_window_parts};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use backup::Place;
-use store_rocksdb::OpenError;
-use store_rocksdb::internal::downgrade as downgrade_store;
+use store_rocksdb::{OpenError, downgrade as downgrade_store};
 use telemetry::daemon;
 
 use crate::cluster::DatabaseArgs;

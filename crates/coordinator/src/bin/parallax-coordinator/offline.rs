@@ -7,8 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Parser;
-use store_postgres::Migration;
-use store_postgres::internal::migrate_and_repair;
+use store_postgres::{Migration, migrate_and_repair};
 use tokio::runtime::Runtime;
 
 use crate::cluster::DatabaseArgs;

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use store_postgres::DatabaseUrl;
-use store_postgres::internal::rotate_key;
+use store_postgres::{DatabaseUrl, rotate_key};
 
 use crate::cluster::DatabaseArgs;
 use crate::offline::{DataDirArgs, runtime};

@@ -1,7 +1,7 @@
 use model::{Failure, MonitorSpec, Outcome, Phase, Reason, RegionState, Step};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{Batch, MemoryStore, Provenance, Store as _};
 use verdict::Witness;
 

@@ -2,7 +2,7 @@ use std::cell::Cell;
 
 use model::verdict::Verdict;
 use model::{MonitorSpec, Outcome, RegionState};
-use rpc::internal::{convert, v1};
+use rpc::{convert, v1};
 use store::MemoryStore;
 use verdict::Witness;
 

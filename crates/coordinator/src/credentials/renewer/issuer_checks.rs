@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use auth::internal::TokenEndpoint;
+use auth::TokenEndpoint;
 use auth::renewal::{Ms, Renewal};
 use futures_util::future::Either;
 use model::MonitorId;

@@ -2,7 +2,7 @@
 //!
 //! The pin is part of the credential's entry, so it is written together with the first token.
 
-use assessment::internal::IssuerChange;
+use assessment::IssuerChange;
 use auth::renewal::Renewal;
 use auth::{IssuerPin, is_same_issuer, shown_issuer};
 use model::monitor::{FieldError, Grant};

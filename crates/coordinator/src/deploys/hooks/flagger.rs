@@ -2,11 +2,11 @@
 
 use std::slice;
 
+use api_types::GateDetail;
 use api_types::deploys::{Deploy, DeployRequest, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
 use api_types::hooks::{FlaggerHook, FlaggerMetadata, HookResponse};
-use api_types::internal::GateDetail;
 use model::MonitorId;
 use model::monitor::GateSpec;
 

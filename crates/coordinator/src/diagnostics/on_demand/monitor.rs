@@ -6,11 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::internal::{Usage, required_capabilities};
 use model::monitor::{HttpVersions, Timeout};
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
-use model::{Monitor, MonitorDefinition, MonitorSpec};
-use rpc::internal::{encode_probe, v1};
+use model::{Monitor, MonitorDefinition, MonitorSpec, Usage, required_capabilities};
+use rpc::{encode_probe, v1};
 use verdict::transition::Said;
 
 use super::selection::{Availability, Candidate, MAX_AGENTS};

@@ -2,8 +2,8 @@
 
 use model::regional::{Absence, NoReport};
 use model::{Report, TargetUrl};
-use rpc::internal::v1;
-use rpc::internal::v1::watch_response::Message;
+use rpc::v1;
+use rpc::v1::watch_response::Message;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::monitor::{FieldError, Timeout};
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
 use model::{Monitor, MonitorDefinition, Report, Step};
-use rpc::internal::{encode_probe, v1};
+use rpc::{encode_probe, v1};
 use store::{DynStore, StoreError};
 use tokio_util::sync::CancellationToken;
 

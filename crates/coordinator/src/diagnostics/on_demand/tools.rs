@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use model::Report;
-use model::internal::{ResultPreview, TrialTools};
+use model::{Report, ResultPreview, TrialTools};
 use parking_lot::Mutex;
 use rpc::v1::OnDemandResult;
 use rpc::v1::on_demand_result::Result as AgentResult;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use api_types::internal::{added_delay, is_private};
+use api_types::{added_delay, is_private};
 use model::trace::{Trace, TraceEnd};
 
 use super::AgentTrace;

@@ -8,8 +8,7 @@ use api_types::status::TraceComparison;
 use model::MonitorId;
 use model::verdict::Verdict;
 use tokio::time::Instant;
-use verdict::internal::{Finding, Symptom, VerdictCause};
-use verdict::{Ms, Transition};
+use verdict::{Finding, Ms, Symptom, Transition, VerdictCause};
 
 use super::queue::Class;
 use super::{

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use verdict::internal::Symptom;
+use verdict::Symptom;
 
 /// How long a round waits for its agents.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(300);

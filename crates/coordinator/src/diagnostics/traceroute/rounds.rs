@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::MonitorId;
-use rpc::internal::v1;
+use rpc::v1;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use verdict::internal::Symptom;
+use verdict::Symptom;
 
 use super::queue::{Class, Round, Turn};
 use super::{

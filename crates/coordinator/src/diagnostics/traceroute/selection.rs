@@ -2,9 +2,8 @@
 
 use model::verdict::Verdict;
 use model::{Class, Reason};
-use verdict::internal::is_path_finding;
 use verdict::transition::Said;
-use verdict::{Evidence, Transition};
+use verdict::{Evidence, Transition, is_path_finding};
 
 use super::SelectedAgent;
 use crate::fleet::connections::Identity;

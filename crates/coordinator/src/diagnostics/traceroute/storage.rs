@@ -4,8 +4,7 @@ use model::MonitorId;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, StoreError};
-use verdict::internal::{Symptom, is_path_finding};
-use verdict::{Evidence, Ms, Transition};
+use verdict::{Evidence, Ms, Symptom, Transition, is_path_finding};
 
 use super::{AgentTrace, Tracer};
 use crate::base::table::{OnCorrupt, Table};

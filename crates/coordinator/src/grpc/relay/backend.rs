@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::Stream;
-use rpc::internal::v1;
+use rpc::v1;
 use store::Store as _;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use rpc::internal::v1;
+use rpc::v1;
 
 /// The end of a range of sequence numbers, by lane.
 type Ends = BTreeMap<u32, u64>;

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use futures_util::Stream;
 use prost::Message as _;
-use rpc::internal::v1;
+use rpc::v1;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;

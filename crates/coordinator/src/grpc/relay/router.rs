@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rpc::internal::v1;
-use rpc::limits;
+use rpc::{limits, v1};
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -2,8 +2,8 @@
 //! is logged or forwarded does not expose them.
 
 use prost::Message as _;
-use rpc::internal::v1;
-use rpc::internal::v1::watch_response::Message;
+use rpc::v1;
+use rpc::v1::watch_response::Message;
 use tokio::sync::mpsc;
 use tonic::Status;
 

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rpc::internal::DIALLED_METADATA;
-use rpc::internal::{unknown_options, v1};
+use rpc::{DIALLED_METADATA, unknown_options, v1};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 

@@ -2,7 +2,7 @@
 //! a snapshot would remove the monitors that are not loaded yet.
 
 use model::MonitorId;
-use rpc::internal::v1;
+use rpc::v1;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 

@@ -1,7 +1,7 @@
 //! Reduces a probe to what a stand-in can apply. Only checks are removed, so a server that passes
 //! the whole probe also passes the reduced one.
 
-use rpc::internal::v1::ProbeSpec;
+use rpc::v1::ProbeSpec;
 use serde_json::{Map, Value};
 
 /// Removes the settings that an agent lacks.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::MonitorId;
-use rpc::internal::v1::ScheduleItem;
+use rpc::v1::ScheduleItem;
 use store::{DynStore, StoreError};
 
 use super::reduced_probe::reduce;

@@ -1,7 +1,7 @@
 use model::{MonitorSpec, Outcome};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{Batch, MemoryStore, PIECE_MS, Provenance};
 
 use super::*;

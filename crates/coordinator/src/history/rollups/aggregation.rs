@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, HashMap};
 use foldhash::fast::RandomState;
 use model::{MonitorId, Outcome, Reason};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{EvidenceKey, History as _, Kept, RollupKey, Store as _, StoreError};
-use verdict::internal::HostFacts;
+use verdict::HostFacts;
 use window::{Counted, Level, MissedReason, Rollup};
 
 use super::timestamps::{TimestampResolver, by_age};

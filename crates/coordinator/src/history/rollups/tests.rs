@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use model::{Failure, MonitorId, MonitorSpec, Outcome, Phase, Reason, Step};
 use prost::Message as _;
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{convert, v1};
 use store::{Batch, MemoryStore, Provenance, Store as _};
 use window::{Counted, MissedReason, Rollup};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{Monitor, MonitorId};
-use rpc::internal::v1;
+use rpc::v1;
 use store::{DynStore, Provenance, Store as _, StoreError};
 
 use crate::base::clock::duration_ms;

@@ -1,8 +1,8 @@
 //! The stored failures of one monitor in one incident.
 
 use api_types::failures::IncidentFailure;
-use incident::internal::Affected;
-use model::internal::response::shorten;
+use incident::Affected;
+use model::response::shorten;
 use serde::{Deserialize, Serialize};
 
 use crate::status::failures::{Example, MAX_FAILURES, MAX_REGIONS};

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use prost::Message as _;
-use rpc::internal::{convert, v1, without_response};
+use rpc::{convert, v1, without_response};
 use store::Kept;
 
 use super::Delivery;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use delivery::{Applied, Refused, Span};
-use rpc::internal::v1;
-use rpc::internal::v1::record::Kind;
+use rpc::v1;
+use rpc::v1::record::Kind;
 use store::{Batch, Position, Provenance};
 
 use super::decisions::Decisions;

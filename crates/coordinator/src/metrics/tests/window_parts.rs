@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use model::{MonitorId, MonitorSpec, Outcome, Phase, Step};
-use rpc::internal::v1::record::Kind;
-use rpc::internal::{combine_windows, convert, v1};
+use rpc::v1::record::Kind;
+use rpc::{combine_windows, convert, v1};
 use store::{DynStore, History as _, MemoryStore, RollupKey, Store as _};
 use window::{Buckets, Latencies, Level, Recorder, Rollup, Series};
 

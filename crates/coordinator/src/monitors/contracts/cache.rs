@@ -11,7 +11,7 @@ const MAX_ENTRIES: usize = 64;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Comparison {
-    /// See [`contract::internal::change_id`].
+    /// See [`contract::change_id`].
     pub(crate) id: String,
     pub(crate) drift: Drift,
     /// The changes without those of the monitor's `ignore_tools`.

@@ -1,10 +1,9 @@
 //! Compares stored tool lists for a monitor.
 
-use contract::internal::{
-    change_id_without, diff_with_findings, diff_with_findings_without, earlier_breaking_list,
-    restart_breaking,
+use contract::{
+    Standing, Surface, change_id_without, diff_with_findings, diff_with_findings_without,
+    earlier_breaking_list, restart_breaking,
 };
-use contract::{Standing, Surface};
 use model::MonitorOptions;
 use model::contract::{ChangeClass, Drift};
 use store::StoreError;

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use contract::Standing;
-use contract::internal::{add_growth, review, with_requirements};
-use model::MonitorOptions;
+use contract::{Standing, add_growth, review, with_requirements};
 use model::contract::Drift;
-use model::internal::ToolReview;
+use model::{MonitorOptions, ToolReview};
 use store::{DynStore, StoreError};
 
 use super::{MAX_GROUP, RETRY_DELAY, load_tool_list};

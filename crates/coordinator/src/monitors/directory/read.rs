@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Source};
-use resource::internal::{FullDefinition, parse_with_options};
+use resource::{FullDefinition, parse_with_options};
 
 /// Limits on the number of files and their total size, well above what the maximum number of
 /// monitors needs.

@@ -5,9 +5,8 @@ mod changes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::Time;
-use api_types::internal::{local_end, local_time, time_zone};
 use api_types::maintenance::{MaintenancePeriod, MaintenancePlan, MaintenanceRequest, Recurrence};
+use api_types::{Time, local_end, local_time, time_zone};
 use jiff::{SignedDuration, Timestamp};
 use model::MonitorId;
 use model::monitor::FieldError;

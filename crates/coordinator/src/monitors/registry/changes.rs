@@ -2,9 +2,10 @@
 
 use api_types::monitors::PutChange;
 use http::StatusCode;
-use model::internal::{export_problem, keep_url_secrets};
 use model::monitor::FieldChange;
-use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
+use model::{
+    Monitor, MonitorDefinition, MonitorId, MonitorOptions, export_problem, keep_url_secrets,
+};
 use store::Store as _;
 
 use super::batch::{Stored, Write};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::HostFault;
+use api_types::HostFault;
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::Fault;
 use model::{Monitor, MonitorSpec, Outcome, Reason};

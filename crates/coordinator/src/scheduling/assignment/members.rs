@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::HostFault;
-use model::internal::required_capabilities;
-use model::{MonitorDefinition, MonitorSpec};
+use api_types::HostFault;
+use model::{MonitorDefinition, MonitorSpec, required_capabilities};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use assessment::internal::Upgrade;
+use assessment::Upgrade;
 use model::Step;
 
 use super::{Members, Selector};

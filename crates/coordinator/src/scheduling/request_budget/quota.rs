@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::MonitorId;
-use rpc::internal::v1::StatedQuota;
+use rpc::v1::StatedQuota;
 
 use super::{MonitorLoad, RequestBudgets};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use slo::internal::Terms;
+use slo::Terms;
 use store::StoreError;
 
 use super::Counter;

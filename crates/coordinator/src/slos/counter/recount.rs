@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use slo::Series;
-use slo::internal::{Buckets, Past, Recount};
+use slo::{Buckets, Past, Recount, Series};
 use store::{EvidenceKey, History as _, StoreError};
 
 use super::Counter;

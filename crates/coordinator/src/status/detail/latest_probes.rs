@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::internal::FailedProbe;
+use api_types::FailedProbe;
 use api_types::member_facts::AddressChange;
-use model::internal::without_codes;
 use model::verdict::Verdict;
-use model::{CheckId, Outcome};
+use model::{CheckId, Outcome, without_codes};
 
 use super::MonitorDetail;
 use crate::status::monitor_states::FailingPart;

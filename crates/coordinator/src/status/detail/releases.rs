@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::Time;
 use api_types::rollout::Rollout;
-use contract::internal::behind_since;
-use contract::{Group, Sighting};
+use contract::{Group, Sighting, behind_since};
 use model::{Outcome, RegionState};
 use verdict::Ms;
 

@@ -1,9 +1,9 @@
 //! Describes a slow server from its latest probes.
 
-use api_types::internal::ToolLatency;
+use api_types::ToolLatency;
 use model::verdict::Verdict;
-use verdict::internal::{Explanations, VerdictCause, is_path_finding};
 use verdict::transition::sentence;
+use verdict::{Explanations, VerdictCause, is_path_finding};
 
 use super::MonitorDetail;
 

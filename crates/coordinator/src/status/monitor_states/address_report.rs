@@ -3,9 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use model::{Outcome, Phase, Step};
-use rpc::internal::{convert, v1};
-use verdict::Seen;
-use verdict::internal::{AddressReport, Attempt, AttemptKind, DnsFacts};
+use rpc::{convert, v1};
+use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, Seen};
 
 /// Maximum number of checks that are read from one outcome.
 const MAX_CHECKS: usize = 16;

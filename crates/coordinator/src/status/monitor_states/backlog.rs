@@ -11,8 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use verdict::Transition;
-use verdict::internal::transition_place;
+use verdict::{Transition, transition_place};
 
 use super::{MonitorStates, State};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use verdict::internal::Baselines;
+use verdict::Baselines;
 
 use super::shards::ShardStates;
 use super::tool_latency::ToolBaselines;

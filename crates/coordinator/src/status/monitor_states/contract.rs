@@ -10,12 +10,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-use contract::internal::is_behind;
-use contract::{Known, Seen, Sighting, Standing, ToolListError};
-use model::internal::ToolReview;
+use contract::{Known, Seen, Sighting, Standing, ToolListError, is_behind};
 use model::monitor::{ContractPin, ContractSpec};
 use model::report::ServerInfo;
-use model::{CheckId, Outcome};
+use model::{CheckId, Outcome, ToolReview};
 use rpc::convert::{self, ConvertError};
 use rpc::v1;
 use verdict::Ms;

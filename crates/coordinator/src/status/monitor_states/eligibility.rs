@@ -1,8 +1,7 @@
 //! The facts about agents and verdicts that decide whether a stored probe counts towards an SLO.
 
 use rpc::v1;
-use verdict::internal::{Examination, examine};
-use verdict::{AgentChange, SelfTest};
+use verdict::{AgentChange, Examination, SelfTest, examine};
 
 use super::{MonitorStates, State};
 

@@ -1,9 +1,8 @@
 //! Reads what an outcome says about its target's protocol eras.
 
 use model::Era;
-use rpc::internal::{convert, v1, working_era};
-use verdict::Seen;
-use verdict::internal::{EraCheck, EraFinding, EraReport};
+use rpc::{convert, v1, working_era};
+use verdict::{EraCheck, EraFinding, EraReport, Seen};
 
 /// Maximum number of checks that are read from one outcome.
 const MAX_CHECKS: usize = 16;

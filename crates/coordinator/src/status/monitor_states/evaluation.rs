@@ -5,17 +5,16 @@ mod agents;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
-use model::internal::affects_result;
 use model::monitor::Timeout;
-use model::{MonitorSpec, RegionState, Step};
+use model::{MonitorSpec, RegionState, Step, affects_result};
 use verdict::evaluator::CurrentVerdict;
-use verdict::internal::{
-    AddressView, Baselines, Finding, Rollout as VersionRollout, addresses_with_unreached,
-    current_place, finding_list, handle_probe_edit, network_findings, poll_complete_probe,
-    require_public_ipv4, rollout as version_rollout, set_unjudged_steps,
-};
 use verdict::transition::Share;
-use verdict::{AgentChange, Ask, Call, Ms, Policy, Suspicion, Witness};
+use verdict::{
+    AddressView, AgentChange, Ask, Baselines, Call, Finding, Ms, Policy, Rollout as VersionRollout,
+    Suspicion, Witness, addresses_with_unreached, current_place, finding_list, handle_probe_edit,
+    network_findings, poll_complete_probe, require_public_ipv4, rollout as version_rollout,
+    set_unjudged_steps,
+};
 
 use super::policy::with_user_settings;
 use super::region::RegionView;

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerting::internal::ResultHistory;
+use alerting::ResultHistory;
 use foldhash::fast::RandomState;
 use model::{Monitor, MonitorId};
 use verdict::{Evaluator, Ms};

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::Outcome;
-use model::internal::response;
-use rpc::internal::convert::{self, ConvertError};
-use rpc::internal::{NOT_CHECKED, call_limit_of, is_browser_challenge, states_quota, v1};
-use verdict::internal::{
-    ProbeResult, StatedQuota, Timing, handle_result, has_era_fault, tool_with_wrong_results,
+use model::{Outcome, response};
+use rpc::convert::{self, ConvertError};
+use rpc::{NOT_CHECKED, call_limit_of, is_browser_challenge, states_quota, v1};
+use verdict::{
+    Ms, ProbeResult, Seen, StatedQuota, Timing, handle_result, has_era_fault,
+    tool_with_wrong_results,
 };
-use verdict::{Ms, Seen};
 
 use super::probes::{Report, Shared};
 use super::responder::Responder;

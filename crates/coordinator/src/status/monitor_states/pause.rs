@@ -1,7 +1,6 @@
 //! Applies the pause or the resumption of a monitor.
 
-use verdict::internal::pause as pause_transition;
-use verdict::{Ms, Witness};
+use verdict::{Ms, Witness, pause as pause_transition};
 
 use super::State;
 

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use api_types::internal::SlowRegion;
+use api_types::SlowRegion;
 use model::MonitorSpec;
 use model::monitor::OutageRule;
-use verdict::internal::{
-    ProbedPath, UsualLatency, handle_deploy, ignore_slowness, probed_paths, slow_probes,
-    stop_address_checks, usual_latencies, usual_round_trips,
+use verdict::{
+    Ms, Policy, ProbedPath, Rule, UsualLatency, Witness, handle_deploy, ignore_slowness,
+    probed_paths, slow_probes, stop_address_checks, usual_latencies, usual_round_trips,
 };
-use verdict::{Ms, Policy, Rule, Witness};
 
 use super::MonitorStates;
 use crate::base::clock::duration_ms;

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use model::Outcome;
-use model::internal::WidgetReport;
-use rpc::internal::{v1, working_era};
+use model::{Outcome, WidgetReport};
+use rpc::{v1, working_era};
 use smallvec::SmallVec;
 
 use super::RecordContext;

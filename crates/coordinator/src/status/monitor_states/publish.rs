@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use alerting::internal::{NetworkState, lead_in};
+use alerting::{NetworkState, lead_in};
 use model::RegionState;
 use model::verdict::Verdict;
-use verdict::internal::finding_list;
+use verdict::finding_list;
 
 use super::tool_latency::ToolBaselines;
 use super::{MonitorEntry, MonitorStates, Region, State, widgets};

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-use api_types::internal::ByPhase;
+use api_types::ByPhase;
 use window::Fold;
 
 /// The period that percentiles cover.

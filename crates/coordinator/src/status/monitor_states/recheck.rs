@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use model::internal::WidgetState;
-use verdict::internal::begin_recheck;
+use model::WidgetState;
+use verdict::begin_recheck;
 
 use super::{MonitorEntry, MonitorStates};
 

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use api_types::internal::ByPhase;
+use api_types::ByPhase;
 use model::{Outcome, Phase, RegionState, Step};
-use rpc::internal::v1;
+use rpc::v1;
 use verdict::Ms;
 use window::{Buckets, Latencies, Samples};
 

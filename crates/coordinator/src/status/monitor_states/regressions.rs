@@ -4,8 +4,8 @@
 //! answer. That must neither end the outage nor make it look regional.
 
 use model::Outcome;
-use model::internal::login::is_challenge;
-use rpc::internal::{MAX_WATCHED_FAULTS, WatchedFault, v1};
+use model::login::is_challenge;
+use rpc::{MAX_WATCHED_FAULTS, WatchedFault, v1};
 use verdict::Seen;
 
 /// The latest subjects that have failed for an agent which had seen them work.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use model::instance::MAX_NAME;
 use model::report::{Edge, ServerInfo};
 use model::{Class, Outcome, Reason, Transport};
-use rpc::internal::{lifetime_of, v1};
+use rpc::{lifetime_of, v1};
 
 /// Maximum length in bytes of an instance name that is passed to an evaluator.
 const MAX_INSTANCE_BYTES: usize = 64;

@@ -1,10 +1,9 @@
 //! Passes the agents' checks of tool results to a monitor's history of them.
 
-use alerting::internal::ResultHistory;
+use alerting::ResultHistory;
 use model::MonitorSpec;
-use rpc::internal::{error_results, v1};
-use verdict::Ms;
-use verdict::internal::confirm_warning;
+use rpc::{error_results, v1};
+use verdict::{Ms, confirm_warning};
 
 use super::{MonitorEntry, RecordContext};
 

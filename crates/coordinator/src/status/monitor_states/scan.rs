@@ -10,8 +10,7 @@ use std::time::Instant;
 use model::RegionState;
 use model::verdict::{Flag, Verdict};
 use parking_lot::MutexGuard;
-use verdict::internal::{current_place, finding_list, lacks_quorum};
-use verdict::{Mesh, Ms};
+use verdict::{Mesh, Ms, current_place, finding_list, lacks_quorum};
 
 use super::{MonitorEntry, MonitorStates, Region};
 use crate::base::sync::BATCH_SIZE;

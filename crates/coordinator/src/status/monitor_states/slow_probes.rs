@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use rpc::{convert, v1};
-use verdict::internal::handle_slow_probe;
+use verdict::handle_slow_probe;
 
 use super::{MonitorStates, State};
 use crate::fleet::connections::Identity;

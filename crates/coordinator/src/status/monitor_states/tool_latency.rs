@@ -7,11 +7,10 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use api_types::internal::ToolLatency;
-use rpc::internal::v1;
+use api_types::ToolLatency;
+use rpc::v1;
 use serde::{Deserialize, Serialize};
-use verdict::Ms;
-use verdict::internal::{FindingList, Symptom};
+use verdict::{FindingList, Ms, Symptom};
 
 use super::{MonitorEntry, MonitorStates};
 use crate::base::clock::unix_ms;

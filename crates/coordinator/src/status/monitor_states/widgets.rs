@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use model::internal::{RegionalWidgetFault, Widget, WidgetReport, WidgetState};
+use model::{RegionalWidgetFault, Widget, WidgetReport, WidgetState};
 use verdict::Ms;
 
 /// A probe is ignored if it is more than this many intervals older than the newest.

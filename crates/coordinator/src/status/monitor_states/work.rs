@@ -6,7 +6,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use model::{MonitorDefinition, MonitorOptions, MonitorSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use verdict::internal::{accept_slowdown, handle_other_work};
+use verdict::{accept_slowdown, handle_other_work};
 
 use super::MonitorStates;
 
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn each_field_exists_and_affects_probes() {
         for name in FIELDS {
-            assert!(model::internal::affects_result(name), "{name}");
+            assert!(model::affects_result(name), "{name}");
         }
     }
 }

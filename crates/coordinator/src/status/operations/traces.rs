@@ -2,7 +2,7 @@
 
 use model::{Outcome, Phase, Step, TraceId};
 use push::otlp::Traced;
-use rpc::internal::{convert, v1};
+use rpc::{convert, v1};
 
 use super::Operations;
 use crate::status::monitor_states::RecordContext;

@@ -89,7 +89,7 @@ fn report_with(states: &MonitorStates, agent: &str, seq: u64, expiry: Option<i64
     if let Some(expiry) = expiry {
         record.answerer.get_or_insert_default().certificate_ends_at = expiry;
     }
-    rpc::internal::convert::outcome_into(&Outcome::Ok, &mut record);
+    rpc::convert::outcome_into(&Outcome::Ok, &mut record);
     states.apply_outcome(&context, &record).unwrap();
     states.handle_timeout(now());
 }

@@ -1,35 +1,34 @@
 //! The facts that a result can change without an evaluation.
 
 use serde::{Deserialize, Serialize};
-use verdict::internal::{
-    has_lost_route, is_recovering, may_have_relapsed, overdue_evidence, unserved_since,
-    was_never_allowed, was_never_supported,
+use verdict::{
+    Evaluator, Ms, has_lost_route, is_recovering, may_have_relapsed, overdue_evidence,
+    unserved_since, was_never_allowed, was_never_supported,
 };
-use verdict::{Evaluator, Ms};
 
 /// What an evaluator reports besides its verdict. Every result compares these with the published
 /// ones, so each must be cheap to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signals {
-    /// See [`verdict::internal::overdue_evidence`]. Replicas up to release 0.4.0 do not send it.
+    /// See [`verdict::overdue_evidence`]. Replicas up to release 0.4.0 do not send it.
     #[serde(rename = "awaited", default, skip_serializing_if = "Option::is_none")]
     pub(crate) overdue: Option<Ms>,
-    /// See [`verdict::internal::unserved_since`]. Replicas up to release 0.6.0 do not send it.
+    /// See [`verdict::unserved_since`]. Replicas up to release 0.6.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unserved_since: Option<Ms>,
-    /// See [`verdict::internal::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_lost_route: bool,
-    /// See [`verdict::internal::may_have_relapsed`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::may_have_relapsed`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_have_relapsed: bool,
-    /// See [`verdict::internal::is_recovering`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::is_recovering`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_recovering: bool,
-    /// See [`verdict::internal::was_never_allowed`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::was_never_allowed`]. Replicas up to release 0.8.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) was_never_allowed: bool,
-    /// See [`verdict::internal::was_never_supported`]. Replicas up to release 0.10.0 do not send it.
+    /// See [`verdict::was_never_supported`]. Replicas up to release 0.10.0 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) was_never_supported: bool,
 }

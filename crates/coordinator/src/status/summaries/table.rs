@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
 use std::sync::{Arc, Weak};
 
-use model::internal::UrlSecrets;
+use model::UrlSecrets;
 use verdict::Ms;
 
 use super::changes::DirtySet;

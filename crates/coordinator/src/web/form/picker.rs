@@ -1,6 +1,6 @@
 //! Fields in which names are selected. [`Form::list`] returns the selection.
 
-use pages::internal::{Field, Input};
+use pages::{Field, Input};
 
 use super::{Form, field};
 

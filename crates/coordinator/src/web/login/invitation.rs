@@ -6,8 +6,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _};
 use http::StatusCode;
 use http::request::Parts;
-use pages::Template as _;
-use pages::internal::InvitationPage;
+use pages::{InvitationPage, Template as _};
 use store::{Kind, Store as _};
 
 use super::{address, lifetime, retry, start_session};

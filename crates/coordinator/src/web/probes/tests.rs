@@ -1,5 +1,5 @@
 use model::{MonitorSpec, Outcome, Phase, Reason, Step};
-use rpc::internal::v1;
+use rpc::v1;
 use serde_json::json;
 use store::{Batch, MemoryStore, Provenance};
 
@@ -33,7 +33,7 @@ async fn shard(minutes: u64) -> (DynStore, Monitor) {
             } else {
                 &Outcome::Ok
             };
-            rpc::internal::convert::outcome_into(outcome, &mut probe);
+            rpc::convert::outcome_into(outcome, &mut probe);
             let record = Record {
                 kind: Some(Kind::Outcome(probe)),
                 ..Default::default()

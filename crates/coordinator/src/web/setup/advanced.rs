@@ -2,7 +2,7 @@
 
 use model::monitor::{CallSpec, TOTAL_WITH_CALLS, Timeout};
 use model::{MonitorDefinition, MonitorSpec};
-use pages::internal::Input;
+use pages::Input;
 use serde_json::{Value, json};
 
 use crate::web::failure::Failure;

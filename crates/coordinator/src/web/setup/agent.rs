@@ -1,13 +1,13 @@
 //! The forms that enrol and revoke an agent, and the page that waits for it.
 
 use api_types::agents::{AgentList, Token};
-use api_types::internal::{AgentNetwork, Installer};
+use api_types::{AgentNetwork, Installer};
 use axum::Extension;
 use axum::extract::Path;
-use dial::internal::proxy_argument;
+use dial::proxy_argument;
 use http::{Request, StatusCode};
-use model::internal::agent_command;
-use pages::internal::{FormContent, FormPage, Input};
+use model::agent_command;
+use pages::{FormContent, FormPage, Input};
 use serde_json::Map;
 
 use crate::access::keys::Scope;

@@ -2,9 +2,8 @@
 
 use api_types::resources::{Resource, StoredChannels, StoredRoutes};
 use axum::Extension;
-use pages::internal::{Input, Item};
-use resource::internal::Channel;
-use resource::{ChannelSpec, RouteSpec};
+use pages::{Input, Item};
+use resource::{Channel, ChannelSpec, RouteSpec};
 use serde_json::{Value, json};
 
 use super::{ALERTS, coverage, items, typed};

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 
 use api_types::Lenient;
 use api_types::contract::{Contract, LockFile};
-use model::MonitorId;
-use model::internal::ToolChoice;
 use model::text::line;
-use pages::internal::{Field, Input};
+use model::{MonitorId, ToolChoice};
+use pages::{Field, Input};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 

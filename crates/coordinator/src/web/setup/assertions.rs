@@ -1,8 +1,8 @@
 //! The assertions of one call in a monitor's form: a row for each stored one, and a row that adds one.
 
 use model::expect::Assertion;
-use model::internal::{TEXT_PATH, describe_assertion};
-use pages::internal::Input;
+use model::{TEXT_PATH, describe_assertion};
+use pages::Input;
 use serde_json::{Value, json};
 
 use crate::web::failure::Failure;

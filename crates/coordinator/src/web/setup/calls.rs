@@ -2,10 +2,9 @@
 
 use std::sync::LazyLock;
 
-use model::MonitorOptions;
-use model::internal::{MAX_CALLS, default_interval, probes_per_day};
 use model::monitor::CallSpec;
-use pages::internal::Input;
+use model::{MAX_CALLS, MonitorOptions, default_interval, probes_per_day};
+use pages::Input;
 use serde_json::json;
 
 use super::arguments::{Arguments, Tool};

@@ -8,9 +8,8 @@ use api_types::resources::StoredRoutes;
 use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
-use pages::internal::{Field, Input};
-use resource::internal::{Channel, Options, Service};
-use resource::{ChannelSpec, RouteEvent};
+use pages::{Field, Input};
+use resource::{Channel, ChannelSpec, Options, RouteEvent, Service};
 use serde_json::{Value, json};
 
 use self::types::{Description, PARTS, describe};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::{DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection};
+use api_types::{DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection};
 use axum::Extension;
 use axum::extract::Path;
 use http::{Request, StatusCode};
 use model::MonitorId;
-use pages::internal::Input;
+use pages::Input;
 use serde_json::json;
 
 use crate::access::keys::Scope;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use notify::internal::{Coverage, is_channel_used};
+use notify::{Coverage, is_channel_used};
 use resource::{ResourceSet, RouteSpec};
 use serde_json::json;
 

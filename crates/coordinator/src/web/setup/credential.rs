@@ -2,7 +2,7 @@
 
 use model::MonitorDefinition;
 use model::monitor::{Authorization, Grant, Secret};
-use pages::internal::{Field, Input};
+use pages::{Field, Input};
 
 use super::oauth::{LOGIN, option_fields};
 use crate::web::failure::Failure;

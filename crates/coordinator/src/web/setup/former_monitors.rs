@@ -1,10 +1,10 @@
 //! The form that removes the history of former monitors from a status page.
 
-use api_types::internal::ObservedPage;
+use api_types::ObservedPage;
 use axum::Extension;
 use axum::extract::Path;
 use http::Request;
-use pages::internal::Input;
+use pages::Input;
 
 use super::PAGES;
 use crate::access::keys::Scope;

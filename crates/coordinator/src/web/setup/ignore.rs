@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::Path;
 use model::MonitorOptions;
 use model::monitor::WarningKind;
-use pages::internal::Input;
+use pages::Input;
 use serde_json::json;
 
 use super::monitor::{self, Stored};

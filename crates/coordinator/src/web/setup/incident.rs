@@ -6,7 +6,7 @@ use api_types::status_pages::ChangedIncident;
 use axum::Extension;
 use axum::extract::Path;
 use http::Request;
-use pages::internal::Input;
+use pages::Input;
 use serde_json::json;
 
 use crate::access::keys::Scope;

@@ -5,7 +5,7 @@ use api_types::sessions::Invitation;
 use axum::Extension;
 use axum::extract::Path;
 use http::{HeaderMap, Request, StatusCode, Uri, header};
-use pages::internal::{Input, KeysPage};
+use pages::{Input, KeysPage};
 use serde_json::{Map, Value, json};
 use store::{Kind, Store as _};
 

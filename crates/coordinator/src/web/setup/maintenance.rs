@@ -4,7 +4,7 @@ use api_types::maintenance::{MaintenanceList, MaintenancePeriod, MaintenancePlan
 use axum::Extension;
 use axum::extract::Path;
 use http::{Request, StatusCode};
-use pages::internal::{Input, MaintenancePage};
+use pages::{Input, MaintenancePage};
 use serde_json::json;
 
 use crate::access::keys::Scope;

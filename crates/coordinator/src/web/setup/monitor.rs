@@ -3,15 +3,14 @@
 mod layout;
 mod login;
 
+use api_types::AliasKind;
 use api_types::apply::{AppliedMonitor, ApplyItem, ApplyOutcome, ApplyRequest};
-use api_types::internal::AliasKind;
 use api_types::monitors::{ManagedBy, Monitor};
 use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
-use model::internal::cold_start;
 use model::monitor::Grant;
-use model::{MonitorDefinition, MonitorId, MonitorSpec, TargetUrl};
+use model::{MonitorDefinition, MonitorId, MonitorSpec, TargetUrl, cold_start};
 use serde_json::json;
 use store::Store as _;
 

@@ -1,11 +1,11 @@
 //! The form that corrects or withdraws a public note.
 
 use api_types::incidents::Incident;
-use api_types::internal::with_note_numbers;
+use api_types::with_note_numbers;
 use axum::Extension;
 use axum::extract::Path;
 use http::{Request, StatusCode};
-use pages::internal::Input;
+use pages::Input;
 use serde_json::json;
 
 use super::typed_fields;

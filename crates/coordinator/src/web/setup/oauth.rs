@@ -9,7 +9,7 @@ mod pending;
 
 use std::sync::Arc;
 
-use auth::internal::{UserTokens, removable_scopes};
+use auth::{UserTokens, removable_scopes};
 use axum::Router;
 use axum::routing::get;
 use http::StatusCode;

@@ -1,10 +1,9 @@
 //! Shows what a call returned in a form's trial, and offers assertions on it.
 
-use model::CheckId;
 use model::expect::Assertion;
-use model::internal::{AssertionOffer, ResultPreview, slow_call};
 use model::monitor::CallSpec;
-use pages::internal::Input;
+use model::{AssertionOffer, CheckId, ResultPreview, slow_call};
+use pages::Input;
 use serde_json::json;
 
 use crate::web::failure::Failure;

@@ -6,9 +6,8 @@ use api_types::resources::StoredChannels;
 use axum::Extension;
 use axum::extract::Path;
 use http::Request;
-use pages::internal::Input;
-use resource::internal::Options;
-use resource::{Escalation, IncidentKind, Repeat, Resource, RouteEvent, RouteSpec};
+use pages::Input;
+use resource::{Escalation, IncidentKind, Options, Repeat, Resource, RouteEvent, RouteSpec};
 use serde_json::{Value, json};
 
 use super::coverage::CATCH_ALL;

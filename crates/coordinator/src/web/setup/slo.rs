@@ -2,9 +2,8 @@
 
 use axum::Extension;
 use axum::extract::Path;
-use pages::internal::Input;
-use resource::SloSpec;
-use resource::internal::Options;
+use pages::Input;
+use resource::{Options, SloSpec};
 use serde_json::{Value, json};
 
 use super::{SLOS, open, spec_of};

@@ -7,9 +7,8 @@ use axum::Extension;
 use axum::extract::Path;
 use axum::response::IntoResponse as _;
 use http::{StatusCode, header};
-use pages::internal::Input;
-use resource::internal::{ComponentOptions, Options};
-use resource::{ComponentSpec, StatusPageSpec};
+use pages::Input;
+use resource::{ComponentOptions, ComponentSpec, Options, StatusPageSpec};
 use serde_json::{Value, json};
 
 use super::{PAGES, former_monitors, open, spec_of};

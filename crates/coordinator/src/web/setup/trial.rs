@@ -2,9 +2,10 @@
 
 use api_types::probes::{MonitorProbe, RegionalProbe};
 use http::StatusCode;
-use model::internal::{Usage, cold_start, login};
 use model::monitor::Secret;
-use model::{CheckId, MonitorDefinition, Outcome, Reason, Report, Severity};
+use model::{
+    CheckId, MonitorDefinition, Outcome, Reason, Report, Severity, Usage, cold_start, login,
+};
 use serde_json::json;
 
 use super::monitor::Stored;

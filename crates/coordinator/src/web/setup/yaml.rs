@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use axum::Extension;
 use axum::extract::Path;
-use model::MonitorDefinition;
-use model::internal::{read_yaml_spec, without_defaults};
 use model::monitor::Secret;
-use pages::internal::Input;
+use model::{MonitorDefinition, read_yaml_spec, without_defaults};
+use pages::Input;
 use serde_json::json;
 
 use super::monitor::{apply, open};

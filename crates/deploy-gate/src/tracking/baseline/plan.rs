@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use api_types::gate_evidence::Decision;
-use assessment::internal::MAX_DEPLOY_DURATION;
+use assessment::MAX_DEPLOY_DURATION;
 
 use super::naming::Naming;
 use super::tenures::{ACCEPTED_AFTER, Attempt, Tenures, is_promoted_by_hand};

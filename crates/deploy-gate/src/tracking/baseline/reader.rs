@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use api_types::Time;
-use api_types::internal::GateBaseline;
+use api_types::{GateBaseline, Time};
 
 use super::plan::{Period, Plan};
 use super::replaced::Replaced;

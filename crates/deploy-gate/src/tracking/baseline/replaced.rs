@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::internal::WidgetState;
+use model::WidgetState;
 use model::monitor::GateSpec;
 
 use super::Usual;

@@ -5,8 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::internal::WidgetReport;
-use model::{CheckId, Outcome};
+use model::{CheckId, Outcome, WidgetReport};
 
 use super::plan::Period;
 use super::{AcceptedTools, step};

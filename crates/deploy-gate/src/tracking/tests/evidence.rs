@@ -10,8 +10,7 @@ use std::time::Duration;
 use api_types::Time;
 use api_types::gate_evidence::Decision::{Inconclusive, Pending, Promote, Rollback};
 use api_types::gates::Gate;
-use model::internal::WidgetReport;
-use model::{Failure, Outcome, Phase, Reason, Step};
+use model::{Failure, Outcome, Phase, Reason, Step, WidgetReport};
 use serde_json::{Value, json};
 
 use crate::Ms;

@@ -7,10 +7,10 @@ mod replacements;
 
 use std::time::Duration;
 
+use api_types::GateDetail;
 use api_types::gate_evidence::Decision::{self, Inconclusive, Promote, Rollback};
 use api_types::gates::{Gate, GateOverride, GateRequest};
-use api_types::internal::GateDetail;
-use assessment::internal::Downtime;
+use assessment::Downtime;
 use model::{Outcome, Reason};
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api_types::deploys::DeployResult;
 use api_types::gate_evidence::Decision;
-use assessment::internal::MAX_DEPLOY_DURATION;
+use assessment::MAX_DEPLOY_DURATION;
 use serde::{Deserialize, Serialize};
 
 use super::Watch;

@@ -1,7 +1,7 @@
 //! Passes the state of the monitor and its agents to a gate.
 
 use api_types::gate_evidence::Decision;
-use assessment::internal::{DEPARTURE_TIMEOUT, Downtime};
+use assessment::{DEPARTURE_TIMEOUT, Downtime};
 
 use super::Watch;
 use crate::tracking::handover::Fault;

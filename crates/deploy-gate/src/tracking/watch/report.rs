@@ -2,7 +2,7 @@
 
 use api_types::Time;
 use api_types::gate_evidence::Decision;
-use assessment::internal::names;
+use assessment::names;
 
 use super::Watch;
 use crate::agent::Participant;

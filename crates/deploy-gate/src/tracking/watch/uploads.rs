@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api_types::gates::Gate;
-use assessment::internal::DEPARTURE_TIMEOUT;
+use assessment::DEPARTURE_TIMEOUT;
 
 use super::Watch;
 use crate::missing::{MAX_UPLOAD_WAIT, waiting_for};

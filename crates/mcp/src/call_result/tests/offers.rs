@@ -1,6 +1,6 @@
 //! Every offer fails for an error text, and passes whatever rows the tool returns.
 
-use model::internal::AssertionOffer;
+use model::AssertionOffer;
 use proptest::prelude::*;
 
 use super::*;

@@ -1,10 +1,10 @@
 //! Calls that need what the probe cannot do, and the failures that resemble them.
 
-use model::internal::CallLimit;
+use model::CallLimit;
 
 use super::*;
-use crate::internal::{Depth, PlanOptions, call_limit, unchecked_tools, with_depth};
 use crate::limits::MAX_BODY_BYTES;
+use crate::{Depth, PlanOptions, call_limit, unchecked_tools, with_depth};
 
 /// Runs a probe whose call gets `answer`, and whose other requests go to `server`.
 fn calling(server: fn(&Request) -> Action, answer: impl Fn(&Request) -> Action) -> Run {

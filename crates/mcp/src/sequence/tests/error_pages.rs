@@ -136,7 +136,7 @@ fn tells_a_browser_challenge_from_a_block() {
     ] {
         let mut run = run(plan(), |_| raw(status, &[header], body));
         assert_eq!(run.failure().1, Reason::WafChallenge, "{body}");
-        let response = crate::internal::take_failing_response(&mut run.findings).unwrap();
+        let response = crate::take_failing_response(&mut run.findings).unwrap();
         assert_eq!(response.is_browser_challenge, is_challenge, "{body}");
     }
 }
@@ -156,10 +156,10 @@ fn a_429_says_whether_it_states_a_quota() {
     ] {
         let mut run = run(plan(), |_| raw(429, &[header], body));
         assert_eq!(run.failure().1, Reason::RateLimited);
-        let response = crate::internal::take_failing_response(&mut run.findings);
+        let response = crate::take_failing_response(&mut run.findings);
         assert_eq!(response.unwrap().is_own_limit, has_quota, "{header:?}");
         assert_eq!(
-            detail(&run).contains(model::internal::QUOTA_MARK),
+            detail(&run).contains(model::QUOTA_MARK),
             has_quota,
             "{header:?}"
         );

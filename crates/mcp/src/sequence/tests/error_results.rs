@@ -2,7 +2,7 @@
 
 use super::expectations::{body, called, plan_with};
 use super::*;
-use crate::internal::{Depth, ErrorRule, PlanOptions, judged_calls, with_depth};
+use crate::{Depth, ErrorRule, PlanOptions, judged_calls, with_depth};
 
 const DEAD: &str = "Error: could not connect to database";
 

@@ -3,9 +3,8 @@
 use std::cell::Cell;
 
 use super::*;
-use crate::Listing;
-use crate::internal::{Depth, ListWait, PlanOptions, read_lists, with_depth};
 use crate::listing::tools_hash;
+use crate::{Depth, ListWait, Listing, PlanOptions, read_lists, with_depth};
 
 const CHANGED: &[u8] =
     b"data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/tools/list_changed\"}\n\n";

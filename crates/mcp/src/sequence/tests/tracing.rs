@@ -3,7 +3,7 @@
 use model::TraceId;
 
 use super::*;
-use crate::internal::{Depth, PlanOptions, with_depth};
+use crate::{Depth, PlanOptions, with_depth};
 
 /// `traceparent` is an unprefixed key in `_meta` (SEP-414).
 #[test]

@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 use super::{MAX_BODY_BYTES, body, shorten};
 use crate::context::Context;
 use crate::notification::{Change, Notification};
-use crate::state::ChannelState;
-use crate::state::hash;
+use crate::state::{ChannelState, hash};
 
 /// The limits on list items and on bytes per string that leave most of a continuation to its members.
 const MAX_ITEMS: usize = 20;

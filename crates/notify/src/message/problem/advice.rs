@@ -1,13 +1,12 @@
 //! The next step. It follows from the error, and the place of the fault says where to start.
 
 use api_types::incidents::{Incident, IncidentKind};
-use assessment::internal::{
+use assessment::{
     Area, Cause, EVERYWHERE, IssuerChange, Lockout, Part, Symptom, address_symptom, names,
     regional_sides, sides,
 };
-use model::Reason;
-use model::internal::{Advice, login, next_step};
 use model::verdict::Verdict;
+use model::{Advice, Reason, login, next_step};
 
 use self::Step::{Brief, Local, Routine, Specific};
 use super::Problem;

@@ -5,8 +5,7 @@ use resource::IncidentSeverity;
 use serde_json::{Value, json};
 
 use super::{CRITICAL, WARNING, World, unavailable};
-use crate::Outcome;
-use crate::internal::channel_alarms;
+use crate::{Outcome, channel_alarms};
 
 fn alarms(world: &World) -> Vec<(String, IncidentSeverity)> {
     let alarms = channel_alarms(&world.outbox, world.now).into_iter();

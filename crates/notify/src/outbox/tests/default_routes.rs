@@ -30,7 +30,7 @@ fn a_warning_goes_only_to_the_other_channels() {
         assert_eq!(actions(&world), [""; 0]);
 
         let labels = BTreeMap::new();
-        let report = crate::internal::report(&world.resources, &[], "docs", &labels, false);
+        let report = crate::report(&world.resources, &[], "docs", &labels, false);
         assert_eq!((report.outage.len(), report.warning.len()), (2, 1));
     }
 }

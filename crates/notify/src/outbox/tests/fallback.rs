@@ -31,7 +31,7 @@ fn an_unmatched_outage_goes_to_chat_or_else_to_the_default_channels() {
         assert_eq!(notified(&world), expected);
 
         let labels = member("docs", CRITICAL).labels;
-        let report = crate::internal::report(&world.resources, &[], "docs", &labels, false);
+        let report = crate::report(&world.resources, &[], "docs", &labels, false);
         assert!(report.would_page && report.warning.is_empty());
     }
 }

@@ -126,7 +126,7 @@ fn a_trigger_that_is_in_flight_during_a_deletion_is_resolved_afterwards() {
     world.configure(resources(&[], &[]));
     world.run(14);
     let mut post = |url: &str, body: &Value| world.services.post(url, body);
-    let attempt = crate::internal::attempt(
+    let attempt = crate::attempt(
         &slow.channel.spec,
         &slow.notification,
         &slow.state,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::{CRITICAL, World, member, unavailable};
-use crate::internal::{HeartbeatGate, Unready, Watched, unready};
+use crate::{HeartbeatGate, Unready, Watched, unready};
 
 /// Returns a monitor with five independent agents.
 fn monitor(name: &str, live_agents: usize) -> Watched {

@@ -4,7 +4,7 @@ use resource::IncidentKind;
 use serde_json::json;
 
 use super::{CRITICAL, World, member};
-use crate::internal::team;
+use crate::team;
 
 /// Returns the channels that an outage of `docs` reaches, and checks that its team is the same.
 fn paged(mut world: World) -> Vec<String> {

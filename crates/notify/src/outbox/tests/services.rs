@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::Value;
 
-use crate::internal::Reply;
+use crate::Reply;
 
 #[derive(Debug, Default)]
 pub(super) struct Services {

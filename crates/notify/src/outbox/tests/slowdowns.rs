@@ -4,7 +4,7 @@ use api_types::failures::IncidentDetail;
 use api_types::member_facts::MemberFacts;
 
 use super::*;
-use crate::internal::due_slowdowns;
+use crate::due_slowdowns;
 
 /// Routes an incident about a slow server, as it is read at present.
 fn restate(world: &mut World, id: u64, summary: &str) {

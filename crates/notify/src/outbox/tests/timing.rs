@@ -1,7 +1,7 @@
 //! When a channel receives a message.
 
 use super::*;
-use crate::internal::Timing;
+use crate::Timing;
 
 #[test]
 fn a_plain_outage_has_one_opening_and_one_resolution() {

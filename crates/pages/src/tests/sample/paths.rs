@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{DAY, ago, noise};
-use crate::internal::{RoundTripHistory, RoundTripPoint};
+use crate::{RoundTripHistory, RoundTripPoint};
 
 /// Returns the traces of the affected agent `eu-1`, which has the given `end`, and of `us-1`. Each
 /// hop is `*`, `ADDRESS` or `ADDRESS=MILLISECONDS`.

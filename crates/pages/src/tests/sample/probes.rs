@@ -1,12 +1,11 @@
 //! Single probes, and the history of each region.
 
-use api_types::internal::{PhasePercentiles, StatusDetail};
 use api_types::status::Status;
+use api_types::{PhasePercentiles, StatusDetail};
 use serde_json::json;
 
 use super::{Decoder, ago};
-use crate::Histogram;
-use crate::internal::{PhaseHistory, RegionHistory, StoredProbe, UsualProbe};
+use crate::{Histogram, PhaseHistory, RegionHistory, StoredProbe, UsualProbe};
 
 const REGIONS: [&str; 6] = [
     "ap-south",

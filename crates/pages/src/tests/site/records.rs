@@ -183,7 +183,7 @@ impl Site {
         );
         self.add(
             "gate-rollback",
-            &internal::GateView {
+            &GateView {
                 frame,
                 gate: &gates[1],
                 findings: &self.decoder.decode(json!({

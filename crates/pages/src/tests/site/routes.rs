@@ -3,19 +3,19 @@
 use serde_json::json;
 
 use super::{Site, sample};
-use crate::{MonitorPage, internal};
+use crate::MonitorPage;
 
 impl Site {
     /// Adds the summary and the latency tab of a monitor that is rerouted from `eu`.
     pub(super) fn add_routes(
         &mut self,
-        view: internal::MonitorView<'_>,
+        view: crate::MonitorView<'_>,
         regions: &[&str],
         per_region: usize,
     ) {
         let decoder = self.decoder;
         let mut status = sample::status("docs", "degraded", 1200);
-        let mut history = internal::PhaseHistory::default();
+        let mut history = crate::PhaseHistory::default();
         let regions = regions.iter().map(|name| {
             let mut region = status["regions"][0].clone();
             region["region"] = json!(name);
@@ -40,25 +40,25 @@ impl Site {
         let routes = decoder.decode(routes);
         let mut detail = crate::released::status(&decoder.decode(status)).unwrap();
         detail.network_findings.push(decoder.decode(finding));
-        let view = internal::MonitorView {
+        let view = crate::MonitorView {
             page: MonitorPage {
                 status: &detail,
                 ..view.page
             },
             detail: &detail,
             routes: Some(&routes),
-            region_phases: Some(internal::Phases {
+            region_phases: Some(crate::Phases {
                 tools: &[],
                 history: &history,
                 chosen: None,
             }),
             ..view
         };
-        for (tab, name) in &internal::Tab::ALL[..2] {
+        for (tab, name) in &crate::Tab::ALL[..2] {
             let file = format!("routes-{}-{name}", history.round_trips.len());
             self.add(
                 &file,
-                &internal::MonitorView {
+                &crate::MonitorView {
                     tab: Some(*tab),
                     ..view
                 },

@@ -7,8 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use super::findings::{FAULT, MINUTE, appearances, findings};
 use super::long_running::noise;
 use super::*;
-use crate::internal::Symptom::{self, BadAddress, Ipv4Broken, Ipv6Broken, NoIpv4, PrivateAddress};
-use crate::internal::{Attempt, AttemptKind, DnsFacts, require_public_ipv4};
+use crate::Symptom::{self, BadAddress, Ipv4Broken, Ipv6Broken, NoIpv4, PrivateAddress};
+use crate::{Attempt, AttemptKind, DnsFacts, require_public_ipv4};
 
 const fn v4(last: u8) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, last))
@@ -88,11 +88,11 @@ fn turning_address_checks_off_ends_their_finding_as_an_edit() {
     assert_eq!(symptoms(&mut world, FAULT.start + 4 * MINUTE), [Ipv6Broken]);
 
     world.addresses = fleet(3, |_, _| vec![A], |_, _, _| false).addresses;
-    crate::internal::stop_address_checks(&mut world.evaluator);
+    crate::stop_address_checks(&mut world.evaluator);
     assert_eq!(findings(&world), []);
 
     assert_eq!(symptoms(&mut world, FAULT.end), []);
-    let list = crate::internal::finding_list(&world.evaluator).unwrap();
+    let list = crate::finding_list(&world.evaluator).unwrap();
     assert_eq!(list.edited, [Ipv6Broken]);
 }
 
@@ -220,7 +220,7 @@ fn changing_addresses_and_missing_ipv6_stay_silent_and_bounded() {
     let mut world = fleet(6, answer, |_, _, _| false);
     assert_eq!(symptoms(&mut world, 45 * MINUTE), []);
     assert_eq!(world.verdicts(), [UP]);
-    assert_eq!(crate::internal::addresses(&world.evaluator).len(), 8);
+    assert_eq!(crate::addresses(&world.evaluator).len(), 8);
 }
 
 #[test]

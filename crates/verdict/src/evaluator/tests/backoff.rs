@@ -1,7 +1,7 @@
 //! Tests of rate limiting and back-off.
 
 use super::*;
-use crate::internal::Explanations;
+use crate::Explanations;
 
 /// Returns a plan in which the `affected` agents are rate-limited at 60 s and then skip their slots
 /// for `pause`. The other agents see `others` during that time.
@@ -280,7 +280,7 @@ fn paused_calls_do_not_show_that_an_earlier_call_works() {
             eras: None,
             seen: &seen,
             http_status: None,
-            host: crate::internal::HostFacts::default(),
+            host: crate::HostFacts::default(),
             addresses: AddressReport::default(),
             timing: None,
             are_calls_paused,

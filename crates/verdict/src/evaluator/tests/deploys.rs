@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::*;
-use crate::internal::handle_deploy;
+use crate::handle_deploy;
 
 /// Returns a world whose deploy started at 50 s, and whose target is down during `seconds`.
 fn deploying(agents: usize, seconds: Range<Ms>) -> World {

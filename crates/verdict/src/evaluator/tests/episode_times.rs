@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use super::*;
-use crate::internal::{Recovery, is_recovering, recorded_first_failure};
+use crate::{Recovery, is_recovering, recorded_first_failure};
 
 /// Returns a world in which about 30% of probes fail from 100 s to 700 s.
 fn failing_share() -> World {

@@ -3,7 +3,7 @@
 use model::Era;
 
 use super::*;
-use crate::internal::{Baselines, EraCheck, EraFinding, EraReport, HostFacts};
+use crate::{Baselines, EraCheck, EraFinding, EraReport, HostFacts};
 
 const FAILS: EraFinding = EraFinding::Fails(Step::Initialize);
 const MINUTE: Ms = 60 * SECOND;
@@ -152,7 +152,7 @@ fn era_is_down_after_three_failed_checks_of_a_quorum() {
 
     let change = fleet.0.log.last().unwrap();
     assert_eq!(change.verdict, Verdict::Degraded);
-    let recorded = crate::internal::recorded_first_failure(change);
+    let recorded = crate::recorded_first_failure(change);
     assert_eq!(recorded, Some(first_failure));
 
     fleet.run(&[WORKS]);

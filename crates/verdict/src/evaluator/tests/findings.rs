@@ -2,8 +2,8 @@
 
 use super::long_running::{TWO, noise, with_panel};
 use super::*;
-use crate::internal::Symptom::{self, Loss, SlowNetwork};
-use crate::internal::{Finding, finding_list, network_findings};
+use crate::Symptom::{self, Loss, SlowNetwork};
+use crate::{Finding, finding_list, network_findings};
 
 pub(super) const MINUTE: Ms = 60 * SECOND;
 pub(super) const FAULT: std::ops::Range<Ms> = 10 * MINUTE..30 * MINUTE;
@@ -325,7 +325,7 @@ fn only_an_edit_shortly_before_its_end_closes_a_finding() {
     for (edited_at, expected) in [(FAULT.end, &[SlowNetwork][..]), (17 * MINUTE, &[])] {
         let mut world = ring(8, |_, _| slow());
         world.run(edited_at);
-        crate::internal::handle_probe_edit(&mut world.evaluator);
+        crate::handle_probe_edit(&mut world.evaluator);
         world.run(45 * MINUTE);
         assert_eq!(finding_list(&world.evaluator).unwrap().edited, expected);
     }

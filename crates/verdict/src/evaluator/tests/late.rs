@@ -1,7 +1,7 @@
 //! The agents upload a backlog, because the coordinator could not be reached from 60 s on.
 
 use super::*;
-use crate::internal::{Explanations, is_past_outage};
+use crate::{Explanations, is_past_outage};
 
 /// Returns a world in which each agent has uploaded its backlog at its time in `returns`, and the
 /// transitions since the loss of contact.

@@ -248,7 +248,7 @@ fn a_stuck_rollout_keeps_its_verdict_and_its_order_across_a_restart() {
 
     let is_stuck = |change: &Transition| change.reason.as_deref() == Some("mixed_rollout");
     assert!(world.log[1..].iter().all(is_stuck), "{:#?}", world.log);
-    let rollout = crate::internal::rollout(&world.evaluator, &world.mesh, world.now).unwrap();
+    let rollout = crate::rollout(&world.evaluator, &world.mesh, world.now).unwrap();
     assert_eq!(
         (rollout.earlier_versions, rollout.version),
         (vec!["1.9".into()], "1.10".into())

@@ -216,7 +216,7 @@ fn ignored_slowness_does_not_hide_failed_checks() {
             _ => Behavior::Violates(&[]),
         });
         world.evaluator.policy.quorum = Some(2);
-        crate::internal::ignore_slowness(&mut world.evaluator, is_ignored);
+        crate::ignore_slowness(&mut world.evaluator, is_ignored);
         world.run(400 * SECOND);
         assert_eq!(world.evaluator.standing().reason.as_deref(), Some(reason));
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::internal::{Recovery, StatedQuota, recorded_first_failure};
+use crate::{Recovery, StatedQuota, recorded_first_failure};
 
 const MINUTE: Ms = 60 * SECOND;
 const REQUESTS_PER_PROBE: u32 = 8;

@@ -1,7 +1,7 @@
 //! An open problem of a monitor with a long interval is probed again on request.
 
 use super::*;
-use crate::internal::{begin_recheck, poll_complete_probe};
+use crate::{begin_recheck, poll_complete_probe};
 
 const MINUTE: Ms = 60 * SECOND;
 const HOUR: Ms = 60 * MINUTE;

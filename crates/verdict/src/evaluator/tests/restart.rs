@@ -158,7 +158,7 @@ pub(super) fn restart_without_history(world: &mut World) {
 
 /// Restarts the evaluator with its baselines, but without any results.
 pub(super) fn restart_from_baselines(world: &mut World) {
-    let baselines = crate::internal::Baselines::of(&world.evaluator, |at| at + 5000);
+    let baselines = crate::Baselines::of(&world.evaluator, |at| at + 5000);
     let mut evaluator = restarted(world);
     evaluator.handle_policy(world.evaluator.policy().clone(), world.now);
     baselines.restore(&mut evaluator, |at| at - 5000, world.now);

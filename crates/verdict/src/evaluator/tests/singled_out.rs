@@ -284,7 +284,7 @@ fn only_address_lists_the_agent_that_cannot_connect() {
     let mut world = with_panel(THREE, INTERVAL, broken(&[0], Hangs));
     world.run(150 * SECOND);
 
-    let views = crate::internal::addresses_with_unreached(&world.evaluator, |_| Some(address));
+    let views = crate::addresses_with_unreached(&world.evaluator, |_| Some(address));
     assert_eq!(views.len(), 1);
     assert_eq!(views[0].failing, ["agent-0"]);
     assert_eq!(views[0].reason, Some(Reason::TcpTimeout));

@@ -6,7 +6,7 @@ mod long_calls;
 
 use std::collections::BTreeMap;
 
-use model::internal::CallLimit;
+use model::CallLimit;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use super::long_running::{THREE, TWO, with_panel};
 use super::*;
-use crate::internal::Explanations;
+use crate::Explanations;
 
 const MINUTE: Ms = 60 * SECOND;
 const ONE: &[(&str, &str)] = &[("eu", "a")];
@@ -352,7 +352,7 @@ fn a_strict_monitor_needs_its_quorum_however_long_the_server_fails() {
     world.evaluator.set_strict(true);
     world.run(START + 10 * MINUTE);
     assert_eq!(world.pages(), 0, "{:#?}", world.log);
-    assert!(crate::internal::overdue_evidence(&world.evaluator).is_some());
+    assert!(crate::overdue_evidence(&world.evaluator).is_some());
 }
 
 #[test]
@@ -366,7 +366,7 @@ fn an_edit_at_the_start_of_maintenance_is_not_a_recovery() {
         world.evaluator.handle_maintenance(true, 399_900);
         world.run(edited_at * SECOND);
         assert_eq!(world.evaluator.standing().verdict, Verdict::Maintenance);
-        crate::internal::handle_probe_edit(&mut world.evaluator);
+        crate::handle_probe_edit(&mut world.evaluator);
         world.run(600 * SECOND);
         world.evaluator.handle_maintenance(false, 600 * SECOND);
         world.run(700 * SECOND);

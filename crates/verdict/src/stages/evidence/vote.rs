@@ -5,8 +5,7 @@
 
 use std::num::NonZeroU32;
 
-use model::internal::CallLimit;
-use model::{Reason, Step};
+use model::{CallLimit, Reason, Step};
 
 use super::FAILURE_MEMORY;
 use crate::Ms;

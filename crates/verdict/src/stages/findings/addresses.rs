@@ -1,7 +1,6 @@
 //! The findings about a target's addresses. They name no region.
 
-use model::Reason;
-use model::internal::phrase;
+use model::{Reason, phrase};
 
 use super::{agents_of, may_start};
 use crate::Ms;

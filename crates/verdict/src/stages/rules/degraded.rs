@@ -1,6 +1,6 @@
 //! Rules `Degraded` and `Unnoticed`: the target works, but not as it should.
 
-use model::internal::CallLimit;
+use model::CallLimit;
 use model::verdict::Verdict;
 
 use super::{Memory, Proposal};

@@ -1,7 +1,7 @@
 //! What a transition must say about its episode, although maintenance or an edit has discarded the votes.
 
 use model::Outcome;
-use model::internal::login::is_challenge;
+use model::login::is_challenge;
 use model::verdict::Verdict;
 
 use crate::current::implies_success;

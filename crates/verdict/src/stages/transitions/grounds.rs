@@ -1,8 +1,7 @@
 //! The grounds that a transition states: its evidence, flags and explanation.
 
-use model::Reason;
-use model::internal::with_status;
 use model::verdict::{Fault, Flag, Verdict};
+use model::{Reason, with_status};
 
 use crate::agent_set::AgentSet;
 use crate::current::{CurrentVerdict, is_partial};

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::probes::ProbeRequest;
-use model::internal::{UrlSecrets, Usage};
 use model::monitor::{CallSpec, Secret};
-use model::{Period, Report};
-use probe::internal::Template;
+use model::{Period, Report, UrlSecrets, Usage};
+use probe::Template;
 use serde_json::Value;
 
 use super::super::args::{Args, UsageError};

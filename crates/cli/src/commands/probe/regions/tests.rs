@@ -62,7 +62,7 @@ async fn wait_for(limit: u64, responses: Vec<String>) -> Result<Option<(Regional
         request: Request {
             calls: Vec::new(),
             written_calls: Vec::new(),
-            secrets: model::internal::UrlSecrets::default(),
+            secrets: model::UrlSecrets::default(),
             body: sample::parse(&json!({})),
             time: Duration::from_secs(30),
         },

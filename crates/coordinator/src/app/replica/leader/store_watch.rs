@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use alerting::internal::StoreHealth;
+use alerting::StoreHealth;
 
 use crate::app::replica::Process;
 use crate::app::store_alarm::{CHECK_INTERVAL, StoreWatch};

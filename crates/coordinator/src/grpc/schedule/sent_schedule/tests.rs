@@ -246,7 +246,7 @@ async fn an_agent_that_announces_no_options_gets_no_login_check() {
             .set(&name.parse().unwrap(), options);
         fixture.put(&name, spec("https://a/mcp")).await;
     }
-    let unknown = rpc::internal::unknown_options(&rpc::internal::v1::WatchHello::default());
+    let unknown = rpc::unknown_options(&rpc::v1::WatchHello::default());
     let mut older = SentSchedule::new(&fixture.assigner, &fixture.credentials, "eu-1", unknown);
     assert_eq!(
         Vec::from_iter(snapshot(&mut older).await.keys()),

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use contract::internal::replaced_since;
+use contract::replaced_since;
 use model::contract::ChangeClass;
 
 use super::Contract;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::internal::ToolReview;
+use model::ToolReview;
 use parking_lot::Mutex;
 
 use super::{Contract, MonitorStates};

@@ -309,9 +309,9 @@ fn tool_list_requests_are_limited_per_hour() {
 #[test]
 fn lists_that_change_in_every_probe_are_sampled_from_each_agent_every_five_minutes() {
     let mut fixture = fixture();
-    fixture.states.change_contract("docs", |standing| {
-        contract::internal::set_sampled(standing, true)
-    });
+    fixture
+        .states
+        .change_contract("docs", |standing| contract::set_sampled(standing, true));
     let mut requests = Vec::new();
     // Each report of an agent takes 5 s.
     for second in (0..3 * 3600).step_by(10) {

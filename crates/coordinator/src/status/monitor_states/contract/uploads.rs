@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use contract::internal::{SAMPLE_INTERVAL_MS, is_sampled};
+use contract::{SAMPLE_INTERVAL_MS, is_sampled};
 use rpc::convert::{self, ConvertError};
 use rpc::{limits, v1};
 use verdict::Ms;

@@ -4,9 +4,8 @@
 use std::time::Instant;
 
 use rpc::convert::{self, ConvertError};
-use rpc::internal::v1;
-use verdict::internal::{SelfTestResult, handle_self_test, restore_agent};
-use verdict::{Ms, SelfTest};
+use rpc::v1;
+use verdict::{Ms, SelfTest, SelfTestResult, handle_self_test, restore_agent};
 
 use crate::status::monitor_states::eligibility::self_test;
 use crate::status::monitor_states::{MonitorStates, RecordContext, State};

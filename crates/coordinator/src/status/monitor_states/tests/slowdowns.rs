@@ -3,7 +3,7 @@
 mod cases;
 mod world;
 
-use assessment::internal::{Assessment, Cause, Closure};
+use assessment::{Assessment, Cause, Closure};
 use model::verdict::Verdict;
 
 use cases::{Case, Delays, EVENT_DURATION, Event, MINUTE, Shape};

@@ -2,9 +2,8 @@
 
 use std::num::NonZeroU16;
 
-use pages::internal::Input;
-use resource::ChannelSpec;
-use resource::internal::MailOptions;
+use pages::Input;
+use resource::{ChannelSpec, MailOptions};
 use serde_json::Value;
 use url::{Host, Position, Url, form_urlencoded};
 

@@ -1,8 +1,7 @@
 //! The fields of each type of channel.
 
-use pages::internal::{Field, Input};
-use resource::ChannelSpec;
-use resource::internal::Service;
+use pages::{Field, Input};
+use resource::{ChannelSpec, Service};
 use serde_json::Value;
 
 use crate::web::form::field;

@@ -1,7 +1,7 @@
 //! The sections and buttons of a monitor's form.
 
 use model::{MonitorDefinition, TargetUrl};
-use pages::internal::Input;
+use pages::Input;
 
 use super::{Mode, new_name};
 use crate::access::keys::Scope;

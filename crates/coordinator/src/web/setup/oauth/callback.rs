@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse as _, Redirect};
 use http::{HeaderValue, header};
-use pages::internal::Input;
+use pages::Input;
 use url::Url;
 
 use super::pending::Pending;

@@ -1,9 +1,8 @@
 //! The fields of a login that few servers need, and the errors that name them.
 
-use api_types::internal::LOOPBACK_CALLBACK;
-use auth::internal::{LoginError, Remedy, UserTokens};
-use auth::{Client, Proof, Secret};
-use pages::internal::{Field, Input};
+use api_types::LOOPBACK_CALLBACK;
+use auth::{Client, LoginError, Proof, Remedy, Secret, UserTokens};
+use pages::{Field, Input};
 use url::Url;
 
 use super::CALLBACK_PATH;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api_types::internal::LOOPBACK_CALLBACK;
+use api_types::LOOPBACK_CALLBACK;
 use axum::Json;
 use axum::extract::State;
 use http::{HeaderMap, StatusCode, Uri};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use auth::internal::{UserTokens, narrow_scopes, removable_scopes};
 use auth::login::Login;
+use auth::{UserTokens, narrow_scopes, removable_scopes};
 use http::StatusCode;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! Gates follow the monitor's witnesses and conclusions, and judge only the new release.
 
-use ::assessment::internal::Downtime;
+use ::assessment::Downtime;
 use api_types::deploys::{Deploy, DeployResult};
 use model::CheckId;
 

@@ -1,7 +1,7 @@
 //! Gates of monitors that check their widgets.
 
 use api_types::gate_evidence::Decision;
-use model::internal::WidgetReport;
+use model::WidgetReport;
 
 use super::*;
 

@@ -121,5 +121,5 @@ fn addresses_that_alternate_with_their_checks_are_both_remembered() {
     });
 
     world.run(5 * MINUTE);
-    assert_eq!(crate::internal::addresses(&world.evaluator).len(), 2);
+    assert_eq!(crate::addresses(&world.evaluator).len(), 2);
 }

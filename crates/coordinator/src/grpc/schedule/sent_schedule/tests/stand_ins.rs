@@ -2,7 +2,7 @@
 
 use model::verdict::Verdict;
 use model::{Failure, MonitorDefinition, Outcome, Phase, Reason, Step};
-use rpc::internal::{convert, unknown_options, v1};
+use rpc::{convert, unknown_options, v1};
 use serde_json::{Value, json};
 
 use super::*;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api_types::internal::SlowRegion;
+use api_types::SlowRegion;
 use serde_json::{Value, json};
-use verdict::Transition;
-use verdict::internal::Explanations;
+use verdict::{Explanations, Transition};
 
 use super::super::*;
 use super::cases::{Case, Delays, EVENT_DURATION, Event, GATE_DURATION, MINUTE};

@@ -1,3 +1,0 @@
-//! Items that only other Parallax crates use. They may change in any release.
-
-pub use crate::tracking::*;
