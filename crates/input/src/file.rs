@@ -90,7 +90,7 @@ pub fn secret_from(source: impl Read) -> Result<String> {
 pub fn pem(path: impl AsRef<Path>) -> Result<Vec<u8>> {
     let bytes = bytes_from(open(path)?, MAX_PEM_BYTES)?;
     // The comments between sections may be in any encoding.
-    let text = decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
     let lines = text.lines().flat_map(|line| line.split('\r'));
     let lines = lines.flat_map(|line| [trim(line), "\n"]);
     Ok(lines.collect::<String>().into_bytes())

@@ -4,53 +4,23 @@ use std::borrow::Cow;
 
 /// The error for bytes that are not text. The message never includes the bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum EncodingError {
-    /// The bytes are probably in a legacy code page, which cannot be identified reliably.
-    #[error(
-        "line {0} is not valid UTF-8; if the file has another encoding, such as Windows-1252, \
-         save it as UTF-8"
-    )]
-    NotUtf8(usize),
-    /// The bytes start like the named encoding but do not conform to it.
-    #[error("the file starts as {0} but is truncated or mixes encodings; save it as UTF-8")]
-    Damaged(&'static str),
+#[error("line {line} is not valid UTF-8 text; if the file has another encoding, save it as UTF-8")]
+pub struct EncodingError {
+    line: usize,
 }
 
-/// Decodes UTF-8, UTF-16 or UTF-32 and removes the byte order mark. Without a mark, the zero bytes
-/// of the first character identify the encoding (YAML 1.2.2, section 5.2).
+/// Decodes UTF-8, or UTF-16 that starts with a byte order mark, and removes the mark.
 ///
 /// # Errors
-/// Fails if the bytes are not valid in the detected encoding.
+/// Fails for any other bytes.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    let text = match bytes {
-        [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, 1..=0x7f, ..] => utf32(bytes, u32::from_be_bytes)?,
-        [0xff, 0xfe, 0, 0, ..] | [1..=0x7f, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes)?,
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
-        _ => {
-            let text = std::str::from_utf8(bytes).map_err(|error| {
-                let before = bytes.iter().take(error.valid_up_to());
-                EncodingError::NotUtf8(1 + before.filter(|byte| **byte == b'\n').count())
-            })?;
-            return Ok(without_mark(text).into());
-        }
-    };
-    Ok(without_mark(&text).to_owned().into())
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError> {
-    let (units, rest) = bytes.as_chunks();
-    let text: Result<String, _> = char::decode_utf16(units.iter().copied().map(unit)).collect();
-    let text = text.ok().filter(|_| rest.is_empty());
-    text.ok_or(EncodingError::Damaged("UTF-16"))
-}
-
-fn utf32(bytes: &[u8], unit: fn([u8; 4]) -> u32) -> Result<String, EncodingError> {
-    let (units, rest) = bytes.as_chunks();
-    let text: Option<String> = units.iter().map(|u| char::from_u32(unit(*u))).collect();
-    let text = text.filter(|_| rest.is_empty());
-    text.ok_or(EncodingError::Damaged("UTF-32"))
+    let (text, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    // No text has a zero, but UTF-32 and UTF-16 without a mark are read as full of them.
+    let is_invalid = |c: char| c == '\0' || has_errors && c == char::REPLACEMENT_CHARACTER;
+    match text.split('\n').position(|line| line.contains(is_invalid)) {
+        Some(index) => Err(EncodingError { line: index + 1 }),
+        None => Ok(text),
+    }
 }
 
 /// Removes the byte order mark from the start of `text`.
@@ -158,12 +128,14 @@ mod tests {
     }
 
     #[test]
-    fn rejects_other_encodings_with_the_cause() {
-        assert_eq!(decode(b"a\nZ\xfcrich"), Err(EncodingError::NotUtf8(2)));
-        assert_eq!(
-            decode(b"\xff\xfea\0b"),
-            Err(EncodingError::Damaged("UTF-16"))
-        );
+    fn rejects_other_encodings_and_names_the_line() {
+        assert_eq!(decode(b"a\nZ\xfcrich"), Err(EncodingError { line: 2 }));
+        assert_eq!(decode(b"\xff\xfea\0b"), Err(EncodingError { line: 1 }));
+        let (plain, marked) = (encodings("url: a"), encodings("\u{feff}url: a"));
+        for bytes in plain[1..].iter().chain(&marked[3..]) {
+            let error = decode(bytes).unwrap_err().to_string();
+            assert!(error.ends_with("save it as UTF-8"), "{error}");
+        }
     }
 
     #[test]
@@ -177,11 +149,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decodes_every_unicode_encoding(text in "[a-z{#]\\PC{0,20}") {
-            for written in [text.clone(), format!("\u{feff}{text}")] {
-                for bytes in encodings(&written) {
-                    prop_assert_eq!(decode(&bytes).unwrap(), text.as_str());
-                }
+        fn decodes_utf_8_and_marked_utf_16(text in "[a-z{#]\\PC{0,20}") {
+            prop_assert_eq!(decode(text.as_bytes()).unwrap(), text.as_str());
+            for bytes in &encodings(&format!("\u{feff}{text}"))[..3] {
+                prop_assert_eq!(decode(bytes).unwrap(), text.as_str());
             }
         }
     }

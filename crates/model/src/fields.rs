@@ -36,13 +36,14 @@ pub fn read<T: DeserializeOwned>(value: Value) -> Result<T, Error> {
 /// # Errors
 /// Returns the syntax error or the first invalid field.
 pub fn read_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
-    let text = input::text::decode(body)
+    let text = str::from_utf8(body)
+        .map(input::text::without_mark)
         .map_err(|_| Error::syntax("the body is not valid UTF-8".to_owned()))?;
-    let node = json::read(&text, Dialect::Request).map_err(|error| {
+    let node = json::read(text, Dialect::Request).map_err(|error| {
         let error = Error::from(error);
         // Excessive nesting in a place that allows no nesting at all is an invalid field.
         let is_misplaced = error.detail().starts_with("recursion limit")
-            && serde_json::from_str::<T>(&text).is_err_and(|error| error.is_data());
+            && serde_json::from_str::<T>(text).is_err_and(|error| error.is_data());
         if is_misplaced {
             return Error::new("invalid type: a value is nested deeper than its field allows");
         }

@@ -73,7 +73,7 @@ fn variants(text: &str) -> Vec<(Vec<u8>, Option<&'static str>)> {
         (windows.clone().into(), None),
         (utf16(&windows, u16::to_le_bytes), None),
         (utf16(&windows, u16::to_be_bytes), None),
-        (utf16(text, u16::to_le_bytes), None),
+        (utf16(text, u16::to_le_bytes), Some("save it as UTF-8")),
         (with(", ", " ,   "), None),
         (with("/mcp\"", "/mcp\u{a0} \""), None),
         (with("\"Zürich\"", "\"\u{200b}Zürich\u{a0}\""), None),

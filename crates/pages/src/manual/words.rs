@@ -1,5 +1,7 @@
 //! Splits text into the terms that a search compares.
 
+use rust_stemmers::{Algorithm, Stemmer};
+
 /// Words that say nothing about the topic of a question.
 const STOP_WORDS: [&str; 30] = [
     "a", "an", "and", "are", "be", "can", "do", "does", "for", "how", "i", "in", "is", "it", "me",
@@ -7,8 +9,9 @@ const STOP_WORDS: [&str; 30] = [
     "will", "with",
 ];
 
-/// Returns the terms of a text. A name such as `step_timeout` is a term, and so are its parts.
+/// Returns the stems of a text's words. A name such as `step_timeout` is a term, and so are its parts.
 pub(super) fn terms(text: &str) -> impl Iterator<Item = String> {
+    let stemmer = Stemmer::create(Algorithm::English);
     let is_joiner = |letter: char| matches!(letter, '_' | '-');
     text.split(move |letter: char| !letter.is_alphanumeric() && !is_joiner(letter))
         .map(move |word| word.trim_matches(is_joiner))
@@ -18,26 +21,7 @@ pub(super) fn terms(text: &str) -> impl Iterator<Item = String> {
         })
         .map(str::to_lowercase)
         .filter(|word| !word.is_empty() && !STOP_WORDS.contains(&word.as_str()))
-        .map(|word| stem(&word.replace('-', "_")))
-}
-
-/// Removes a common English ending, so that "upgrade" finds "upgrading".
-fn stem(word: &str) -> String {
-    const ENDINGS: [(&str, &str); 8] = [
-        ("ies", "y"),
-        ("ied", "y"),
-        ("ing", ""),
-        ("ed", ""),
-        ("es", ""),
-        ("ss", "ss"),
-        ("s", ""),
-        ("e", ""),
-    ];
-    let shortened = ENDINGS.iter().find_map(|(ending, replacement)| {
-        let root = word.strip_suffix(ending).filter(|root| root.len() >= 3)?;
-        Some(format!("{root}{replacement}"))
-    });
-    shortened.unwrap_or_else(|| word.to_owned())
+        .map(move |word| stemmer.stem(&word.replace('-', "_")).into_owned())
 }
 
 #[cfg(test)]

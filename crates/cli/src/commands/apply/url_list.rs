@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 
 use api_types::AliasKind;
-use input::text::{EncodingError, trim};
+use input::text::trim;
 use model::file::{MAX_FILE_BYTES, MAX_MONITOR_BYTES, MAX_MONITORS, Position, Problems};
 use model::{MonitorDefinition, MonitorId};
 use serde_json::json;
@@ -86,23 +86,8 @@ fn read_text(path: &str) -> io::Result<String> {
             "is larger than {MAX_FILE_BYTES} bytes; split it"
         )));
     }
-    let decoded = match input::text::decode(&bytes) {
-        Ok(decoded) => decoded,
-        // Excel's plain CSV format has this encoding in Western locales.
-        Err(EncodingError::NotUtf8(_)) => {
-            style::eprint(&format!(
-                "warning: {}: is not UTF-8, so it is read as Windows-1252\n",
-                text(path)
-            ));
-            encoding_rs::WINDOWS_1252.decode(&bytes).0
-        }
-        Err(error) => return Err(io::Error::other(error)),
-    };
-    if decoded.contains('\0') {
-        return Err(io::Error::other(
-            "is not a text file; save the sheet as CSV",
-        ));
-    }
+    let decoded = input::text::decode(&bytes)
+        .map_err(|error| io::Error::other(format!("{error}; in Excel, choose \"CSV UTF-8\"")))?;
     Ok(decoded.into_owned())
 }
 

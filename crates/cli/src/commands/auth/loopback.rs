@@ -1,19 +1,24 @@
 //! Loopback listener that receives the OAuth redirect from the browser (RFC 8252 §7.3).
 
+use std::future::ready;
 use std::io;
 use std::net::Ipv4Addr;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use auth::Secret;
 use auth::login::BadCallback;
+use http::{Method, Request, Response, StatusCode, header};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
 use listen::Acceptor;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use url::Url;
 
 /// Maximum size of a request head. The code and state take a few hundred bytes.
 const MAX_HEAD_BYTES: usize = 16 << 10;
-/// Timeout for reading the browser's request, and for writing the response.
+/// Timeout for reading the browser's request and writing the response.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A listener that waits for one redirect.
@@ -59,58 +64,45 @@ impl Loopback {
         read: impl Fn(&str) -> Result<Secret, BadCallback>,
     ) -> Result<Secret, BadCallback> {
         loop {
-            let (mut stream, _) = self.listener.accept().await;
-            let request = tokio::time::timeout(IO_TIMEOUT, query(&mut stream)).await;
-            let Ok(Some(query)) = request else {
-                respond(&mut stream, "404 Not Found", "Not found.").await;
-                continue;
-            };
-            let code = read(&query);
-            match &code {
-                Ok(_) => {
-                    let text = "Login successful. You can close this page.";
-                    respond(&mut stream, "200 OK", text).await;
-                }
-                Err(_) => {
-                    let text = "Login failed. See the terminal for details.";
-                    respond(&mut stream, "400 Bad Request", text).await;
-                }
-            }
-            if code != Err(BadCallback::State) {
-                return code;
+            let (stream, _) = self.listener.accept().await;
+            let code = OnceLock::new();
+            let service = service_fn(|request: Request<_>| {
+                let query = request.uri().query();
+                let query = query.filter(|_| {
+                    request.method() == Method::GET && request.uri().path() == "/callback"
+                });
+                ready(response(
+                    query.map(|query| code.get_or_init(|| read(query))),
+                ))
+            });
+            let connection = http1::Builder::new()
+                .keep_alive(false)
+                .max_buf_size(MAX_HEAD_BYTES)
+                .serve_connection(TokioIo::new(stream), service);
+            // The login does not depend on the browser reading the response.
+            let _ = tokio::time::timeout(IO_TIMEOUT, connection).await;
+
+            match code.into_inner() {
+                None | Some(Err(BadCallback::State)) => {}
+                Some(code) => return code,
             }
         }
     }
 }
 
-/// Reads a request. Returns its query string if it is `GET /callback`, and `None` otherwise.
-async fn query(stream: &mut TcpStream) -> Option<String> {
-    let mut head = Vec::with_capacity(1024);
-    while !head.windows(4).any(|four| four == b"\r\n\r\n") {
-        let mut chunk = [0; 1024];
-        let n = stream.read(&mut chunk).await.ok()?;
-        if n == 0 || head.len() + n > MAX_HEAD_BYTES {
-            return None;
-        }
-        head.extend_from_slice(&chunk[..n]);
-    }
-    let line = head.split(|byte| *byte == b'\r').next()?;
-    let mut words = std::str::from_utf8(line).ok()?.split(' ');
-    let (method, target) = (words.next()?, words.next()?);
-    let query = target.strip_prefix("/callback?")?;
-    (method == "GET").then(|| query.to_owned())
-}
-
-async fn respond(stream: &mut TcpStream, status: &str, text: &str) {
-    let response = format!(
-        "HTTP/1.1 {status}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\n\
-         cache-control: no-store\r\nconnection: close\r\n\r\n{text}",
-        text.len()
-    );
-    let written = async {
-        stream.write_all(response.as_bytes()).await?;
-        stream.shutdown().await
+/// Returns the response to a redirect, or with `None` to any other request.
+fn response(code: Option<&Result<Secret, BadCallback>>) -> http::Result<Response<String>> {
+    let (status, text) = match code {
+        Some(Ok(_)) => (StatusCode::OK, "Login successful. You can close this page."),
+        Some(Err(_)) => (
+            StatusCode::BAD_REQUEST,
+            "Login failed. See the terminal for details.",
+        ),
+        None => (StatusCode::NOT_FOUND, "Not found."),
     };
-    // Ignore errors: the login does not depend on the browser reading this response.
-    let _ = tokio::time::timeout(IO_TIMEOUT, written).await;
+    Response::builder()
+        .status(status)
+        .header(header::CONTENT_TYPE, "text/plain; charset=utf-8")
+        .header(header::CACHE_CONTROL, "no-store")
+        .body(text.to_owned())
 }
