@@ -10,7 +10,6 @@ use model::monitor::FieldError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::api::batch::is_unknown_route;
 use crate::api::{Error, Options, Request};
 
 pub(crate) const PATH: &str = "/api/v1/maintenance";
@@ -36,10 +35,7 @@ pub(crate) struct Series {
 
 /// Returns the current or next period of every series.
 pub(crate) async fn list(api: &Options) -> Result<Vec<MaintenancePeriod>, Error> {
-    let list = match api.call::<MaintenanceList>(&Request::get(PATH)).await {
-        Err(error) if is_unknown_route(&error) => return Ok(Vec::new()),
-        result => result?,
-    };
+    let list: MaintenanceList = api.call(&Request::get(PATH)).await?;
     let mut all = Vec::<MaintenancePeriod>::new();
     // A series is listed in parts while some of its monitors have ended a period early.
     for period in list.periods.into_iter().filter(|it| it.repeat.is_some()) {

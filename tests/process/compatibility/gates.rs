@@ -1,10 +1,9 @@
-//! Runs gates beside a rollout and after one, as pipelines of 0.5.0 and 0.6.0 do.
+//! Runs gates beside a rollout and after one.
 
 use std::process::Output;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::http_client::client;
 use support::rig::{ALLOW, Canaries, Rig};
 use testbed::server::{Dialect, Options, Server};
 
@@ -31,16 +30,6 @@ async fn begin_rollout(rig: &Rig, name: &str) -> (Server, Value) {
 async fn gate(rig: &Rig, arguments: &str) -> Output {
     let mut command = rig.command(&format!("gate run {arguments} {RULES}"));
     command.output().await.unwrap()
-}
-
-async fn start_as_older_cli(rig: &Rig, gate: &Value) {
-    let request = client()
-        .post(format!("http://{}/api/v1/gates", rig.http))
-        .bearer_auth(rig.key())
-        .header("user-agent", "parallax/0.6.0")
-        .header("content-type", "application/json")
-        .body(gate.to_string());
-    assert_eq!(request.send().await.unwrap().status(), 201);
 }
 
 #[tokio::test]
@@ -70,24 +59,11 @@ async fn a_gate_after_a_rollout_does_not_wait_for_the_servers_version() {
     let canaries = Canaries::start(&rig).await;
     let _agent = rig.agent("eu-1", "eu/a", &canaries.args()).await;
     let (_server, _) = begin_rollout(&rig, "docs").await;
-    let (_other_server, deploy) = begin_rollout(&rig, "older-cli").await;
-
-    let mut request = json!({
-        "monitor": "older-cli", "deploy": deploy, "warmup": "1s", "for": "10s", "interval": "1s",
-        "error_rate": { "acceptable": 0.1, "limit": 0.5 },
-    });
-    start_as_older_cli(&rig, &request).await;
 
     let line = format!("deploy create docs --revision bbb --result running --gate {RULES}");
     let printed = tokio::time::timeout(Duration::from_secs(90), rig.parallax(&line)).await;
     let printed = printed.expect("the gate waits for the version");
     assert!(printed.contains("confirm"), "{printed}");
     rig.until("gates/1", 60, |gate| gate["decision"] == "promote")
-        .await;
-
-    // That CLI adds a key when it repeats the command.
-    request["key"] = json!("again");
-    start_as_older_cli(&rig, &request).await;
-    rig.until("gates/3", 60, |gate| gate["decision"] == "promote")
         .await;
 }

@@ -1,13 +1,12 @@
 //! Reads the statuses of many monitors from the API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use api_types::monitors::Monitor;
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
 use api_types::{makes_calls, only_checks};
 use serde_json::{Map, Value, json};
 
-use super::batch::is_unknown_route;
 use super::monitors::{self, Filter};
 use super::{Error, Options, Request, monitor_path, with_query};
 
@@ -19,17 +18,12 @@ type RawStatus = Map<String, Value>;
 
 /// Returns the full status of each monitor that matches `filter`, sorted by name.
 pub(crate) async fn list(api: &Options, filter: &Filter) -> Result<Vec<RawStatus>, Error> {
-    let listed = match pages(api, filter).await {
-        // Only the list of monitors has their sources.
-        Ok(mut listed) if filter.source.is_some() => {
-            let names = names(api, filter).await?;
-            listed.retain(|(name, _)| names.contains(name));
-            listed
-        }
-        // Releases up to 0.3.0 need a request for each monitor.
-        Err(error) if is_unknown_route(&error) => return one_by_one(api, filter).await,
-        listed => listed?,
-    };
+    let mut listed = pages(api, filter).await?;
+    // Only the list of monitors has their sources.
+    if filter.source.is_some() {
+        let names = names(api, filter).await?;
+        listed.retain(|(name, _)| names.contains(name));
+    }
     let mut all = Vec::new();
     for (name, status) in listed {
         all.extend(match status {
@@ -38,22 +32,6 @@ pub(crate) async fn list(api: &Options, filter: &Filter) -> Result<Vec<RawStatus
         });
     }
     Ok(all)
-}
-
-async fn one_by_one(api: &Options, filter: &Filter) -> Result<Vec<RawStatus>, Error> {
-    let mut all = BTreeMap::new();
-    for listed in monitors::list(api, filter).await? {
-        let name = listed.monitor.id.to_string();
-        let Some(mut status) = find(api, &name).await? else {
-            continue;
-        };
-
-        if let Some(mark) = mark_of(&listed.monitor) {
-            status.insert("only_checks".to_owned(), json!(mark));
-        }
-        all.insert(name, status);
-    }
-    Ok(all.into_values().collect())
 }
 
 /// Returns where a monitor's probes stop, according to its definition.

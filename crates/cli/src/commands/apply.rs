@@ -375,8 +375,7 @@ impl Run<'_> {
     }
 
     fn failure(&self, monitor: MonitorId, error: api::Error) -> Error {
-        let is_about_spec =
-            error.exit_code() == exit::USAGE || matches!(error, api::Error::Unsupported(_));
+        let is_about_spec = error.exit_code() == exit::USAGE;
         let unset = self.unset.get(&monitor);
         let unset = unset.filter(|names| is_about_spec && !names.is_empty());
         let hint =

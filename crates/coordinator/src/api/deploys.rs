@@ -105,7 +105,6 @@ pub(super) async fn start_gate(
     State(state): Shared,
     Key(key): Key,
     query: Query,
-    headers: http::HeaderMap,
     Json(request): Json<GateRequest>,
 ) -> Result<Response, Problem> {
     let timeout = query.value("deploy_timeout", |text| {
@@ -116,13 +115,7 @@ pub(super) async fn start_gate(
 
     let deploys = &state.features.deploys;
     // A request that names no deploy may get that of another job, whose rollout it does not know.
-    // `deploy create --gate` of the releases up to 0.7.0 lacks `after_rollout`. It sends a key only
-    // after a request without one has returned a decision. Their `gate run` always sends a key.
-    let is_after_rollout = query.flag("after_rollout")?;
-    let is_finished = request.deploy.is_some()
-        && (is_after_rollout
-            || lacks_after_rollout(&headers)
-                && (request.key.is_none() || deploys.has_judged_deploy(&key, &request).await?));
+    let is_finished = query.flag("after_rollout")? && request.deploy.is_some();
     let rollout = RolloutWait {
         is_finished,
         timeout,
@@ -130,16 +123,6 @@ pub(super) async fn start_gate(
 
     let (gate, written) = deploys.start_gate(&key, request, rollout).await?;
     Ok(respond(&gate, written, &gate.monitor))
-}
-
-/// Returns whether the request is from the CLI of a release up to 0.7.0.
-fn lacks_after_rollout(headers: &http::HeaderMap) -> bool {
-    let minor_version = || {
-        let user_agent = headers.get(http::header::USER_AGENT)?.to_str().ok()?;
-        let (minor, _) = user_agent.strip_prefix("parallax/0.")?.split_once('.')?;
-        minor.parse::<u32>().ok()
-    };
-    minor_version().is_some_and(|minor| minor <= 7)
 }
 
 pub(super) async fn list_gates(

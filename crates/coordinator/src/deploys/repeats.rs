@@ -49,30 +49,6 @@ impl Deploys {
         }
     }
 
-    /// Returns whether a gate without a key has just promoted or rolled back the request's deploy.
-    /// Only a release that has arrived gets such a decision.
-    pub(crate) async fn has_judged_deploy(
-        &self,
-        requester: &Requester,
-        request: &GateRequest,
-    ) -> Result<bool, DeployError> {
-        let mut request = request.clone();
-        request.key = None;
-        let name = request.monitor.as_str();
-        let gate = match self.gate_by_key(requester, name, &gate_key(&request)).await {
-            Ok(Some(gate)) => gate,
-            Ok(None) | Err(DeployError::Restricted(_)) => return Ok(false),
-            Err(error) => return Err(error),
-        };
-        let is_judged = gate.decision == Decision::Promote || gate.decision == Decision::Rollback;
-        if !is_judged || gate.deploy != request.deploy {
-            return Ok(false);
-        }
-
-        let history = self.history(name, SHORT_HISTORY, &[request.deploy]).await?;
-        Ok(history.repeats_gate(&gate, &request, now_ms()))
-    }
-
     /// Returns `gate`, unless the probes now contradict its promotion. Its release is then judged
     /// again, by the same rules.
     pub(super) async fn reconsidered(

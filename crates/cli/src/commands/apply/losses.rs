@@ -199,8 +199,7 @@ async fn predict(args: &ApplyArgs, mut changes: &[Change]) -> Result<Losses, Err
 
 /// Returns whether the coordinator would refuse the same request again.
 fn is_repeatable(error: &api::Error) -> bool {
-    matches!(error, api::Error::Unsupported(_))
-        || matches!(error, api::Error::Refused { status, .. }
+    matches!(error, api::Error::Refused { status, .. }
             if status.is_client_error() && !matches!(status.as_u16(), 408 | 429))
 }
 

@@ -8,7 +8,7 @@ use model::file::Problems;
 use resource::{FullDefinition, Kind};
 
 use super::{ApplyArgs, Error};
-use crate::api::batch::{Change, is_unknown_route};
+use crate::api::batch::Change;
 use crate::api::{self, Request};
 use crate::monitor_file::Variables;
 
@@ -50,7 +50,7 @@ pub(super) async fn check(
         args.api.call::<ResourceOutcome>(&request).await
     };
     let mut result = send(&batch).await;
-    // An older coordinator rejects the labels, and so does any if they exceed the size limit.
+    // The coordinator rejects the labels if they exceed the size limit.
     if matches!(result, Err(api::Error::Refused { .. })) && !batch.assume_labels.is_empty() {
         batch.assume_labels.clear();
         result = send(&batch).await;
@@ -61,11 +61,7 @@ pub(super) async fn check(
         }
         Ok(outcome) if outcome.resources.is_empty() && outcome.pruned.is_empty() => Ok(None),
         Ok(outcome) => Ok(Some(outcome)),
-        Err(error) if !is_unknown_route(&error) => Err(Error::Check(error)),
-        Err(_) if definitions.is_empty() => Ok(None),
-        Err(_) => Err(Error::Check(api::Error::Unsupported(
-            "channels, routes, SLOs and status pages",
-        ))),
+        Err(error) => Err(Error::Check(error)),
     }
 }
 
