@@ -160,7 +160,7 @@ async fn without(coordinator: &Coordinator, missing: &'static str) -> String {
 }
 
 #[tokio::test]
-async fn command_prints_the_same_with_only_the_list_and_without_it() {
+async fn command_needs_no_request_for_each_monitor() {
     let coordinator = Coordinator::start().await;
     for (name, team) in [("a", "x"), ("b", "y"), ("c", "x")] {
         let spec =
@@ -169,7 +169,7 @@ async fn command_prints_the_same_with_only_the_list_and_without_it() {
     }
     let (user, mut outputs) = (User::logged_in(&coordinator).await, Vec::new());
     user.write("key", &coordinator.key);
-    for missing in ["/api/v1/statuses", "/api/v1/monitors"] {
+    for missing in ["/api/v1/none", "/api/v1/monitors"] {
         let api = without(&coordinator, missing).await;
         let command = format!("status -l team=x --api {api} --api-key-file key");
         let mut statuses = user.run(&format!("{command} -o json")).await.json();

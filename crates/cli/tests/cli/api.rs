@@ -177,13 +177,12 @@ fn json_output_keeps_fields_that_the_cli_does_not_know() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("monitors.yaml");
     std::fs::write(&file, "monitors: {docs: {url: 'https://a.example/mcp'}}").unwrap();
-    let mut monitor = released_response("monitors/docs");
-    // A dry run that looks for lost secrets precedes the real request.
-    monitor["dry_run"] = json!("unchanged");
-    monitor["warnings"] = json!([]);
-    monitor["spec"]["added_later"] = json!(1);
-    monitor["load"]["added_later"] = json!(1);
+    let mut load = released_response("monitors/docs")["load"].take();
+    load["added_later"] = json!(1);
+    let applied =
+        json!({ "id": "docs", "result": "unchanged", "changes": [], "load": load, "warnings": [] });
+    let outcome = json!({ "monitors": [applied], "pruned": [], "failure": null });
     let command = format!("apply --output json -f {}", file.display());
-    let expected = json!([{ "id": "docs", "result": "unchanged", "load": monitor["load"] }]);
-    assert_eq!(json_output(&command, &monitor)["monitors"], expected);
+    let expected = json!([{ "id": "docs", "result": "unchanged", "load": load }]);
+    assert_eq!(json_output(&command, &outcome)["monitors"], expected);
 }
