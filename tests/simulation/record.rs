@@ -98,6 +98,7 @@ fn histories_are_recorded_correctly() {
     run(Mode::Everything, 0..3);
 }
 
+/// Seed 610 fails: a regional verdict stays while all agents stop for a minute.
 #[test]
 fn histories_are_recorded_correctly_at_full_size() {
     run(Mode::Everything, 0..1000);
