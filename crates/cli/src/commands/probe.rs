@@ -2,6 +2,7 @@
 
 mod args;
 mod assertions;
+mod atomic_file;
 mod baseline;
 mod claude;
 pub(crate) mod credential;
@@ -35,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::{Args, UsageError, parse_calls};
 pub(crate) use assertions::{Assertions, call_fields};
-pub(crate) use baseline::replace;
+pub(crate) use atomic_file::replace;
 pub(crate) use error::Error;
 pub(crate) use expectations::parse_answer;
 pub(crate) use options::OptionArgs;
