@@ -1,6 +1,6 @@
 # Compiles the coordinator and the CLI for compose.yaml. deploy/images has the images of a release.
 ARG RUST_IMAGE=rust:1.100-slim-bookworm
-ARG MICROMAMBA_IMAGE=mambaorg/micromamba:2.3.2
+ARG MICROMAMBA_IMAGE=mambaorg/micromamba:2.9.0
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${MICROMAMBA_IMAGE} AS micromamba

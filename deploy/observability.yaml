@@ -19,7 +19,7 @@ services:
 
   prometheus:
     <<: *hardened
-    image: prom/prometheus:v3.15.0
+    image: prom/prometheus:v3.17.0
     ports: ["127.0.0.1:9090:9090"]
     secrets: [prometheus]
     volumes:
@@ -30,7 +30,7 @@ services:
       - prometheus:/prometheus
   alertmanager:
     <<: *hardened
-    image: prom/alertmanager:v0.34.1
+    image: prom/alertmanager:v0.35.1
     volumes:
       - ./alertmanager/alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro
       - alertmanager:/alertmanager

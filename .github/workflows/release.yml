@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: scripts/locations.sh
@@ -41,7 +41,7 @@ jobs:
       options: --privileged
     timeout-minutes: 300
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
@@ -58,13 +58,13 @@ jobs:
     container: rust:1.100.1-bookworm
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
       - run: scripts/prepare.sh python3:python3
       - run: scripts/release-compile.sh binaries
-      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: {name: "binaries-${{ matrix.runner }}", path: binaries, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   compile-macos:
@@ -72,12 +72,12 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: rustup default 1.100.1
       - run: scripts/release-compile.sh binaries
-      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: {name: binaries-macos, path: binaries, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   # Each coordinator package includes the agents of both architectures.
@@ -90,17 +90,17 @@ jobs:
     container: rust:1.100.1-bookworm
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {pattern: "binaries-*", merge-multiple: true, path: binaries}
       - run: git config --global --add safe.directory "$PWD"
       - run: scripts/locations.sh >> "$GITHUB_ENV"
       - run: scripts/prepare.sh python3:python3 jq:jq dh:debhelper
       - run: BINARIES=binaries scripts/release.sh
       - run: scripts/smoke.sh archives dist
-      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: {name: "dist-${{ matrix.runner }}", path: dist, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   images:
@@ -111,15 +111,15 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {name: "dist-${{ matrix.runner }}", path: dist}
       - run: scripts/locations.sh >> "$GITHUB_ENV"
       - run: sudo apt-get update && sudo apt-get install --yes busybox-static # the shell of parallax-ci
       - run: deploy/images/save.sh dist "$VERSION" images
-      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: {name: "images-${{ matrix.runner }}", path: images, if-no-files-found: error, overwrite: true, retention-days: 1}
 
   assemble:
@@ -131,12 +131,12 @@ jobs:
         image: registry:2.8.3
         ports: ["127.0.0.1:5000:5000"]
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {pattern: "dist-*", merge-multiple: true, path: dist}
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {pattern: "images-*", merge-multiple: true, path: images}
       - run: scripts/locations.sh >> "$GITHUB_ENV"
       - run: scripts/recipes.sh dist "$VERSION"
@@ -148,7 +148,7 @@ jobs:
           export IMAGES=127.0.0.1:5000/
           deploy/images/push.sh images "$VERSION"
           deploy/helm/push.sh dist "$VERSION"
-      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: {name: release, path: dist, if-no-files-found: error, overwrite: true, retention-days: 7}
 
   smoke-macos:
@@ -159,10 +159,10 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {name: release, path: dist}
       - run: scripts/smoke.sh archives dist
 
@@ -178,12 +178,12 @@ jobs:
       id-token: write # to sign the attestations
       attestations: write # to store the attestations
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {name: release, path: dist}
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: {pattern: "images-*", merge-multiple: true, path: images}
       - run: scripts/locations.sh >> "$GITHUB_ENV"
       - run: cd dist && sha256sum --check SHA256SUMS
@@ -197,31 +197,31 @@ jobs:
         run: deploy/images/push.sh images "$VERSION" >> "$GITHUB_OUTPUT"
       - run: deploy/helm/push.sh dist "$VERSION"
       # In a private repository, attestations need GitHub Enterprise Cloud.
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+      - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
         if: ${{ !github.event.repository.private }}
         with:
           subject-name: ${{ env.IMAGES }}parallax-agent
           subject-digest: ${{ steps.push.outputs.agent }}
           push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+      - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
         if: ${{ !github.event.repository.private }}
         with:
           subject-name: ${{ env.IMAGES }}parallax-cli
           subject-digest: ${{ steps.push.outputs.cli }}
           push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+      - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
         if: ${{ !github.event.repository.private }}
         with:
           subject-name: ${{ env.IMAGES }}parallax-ci
           subject-digest: ${{ steps.push.outputs.ci }}
           push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+      - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
         if: ${{ !github.event.repository.private }}
         with:
           subject-name: ${{ env.IMAGES }}parallax-coordinator
           subject-digest: ${{ steps.push.outputs.coordinator }}
           push-to-registry: true
-      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+      - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
         if: ${{ !github.event.repository.private }}
         with:
           subject-checksums: dist/SHA256SUMS
