@@ -159,7 +159,7 @@ pub(crate) async fn run(
 
 /// Returns the wall-clock time, which is what packet timestamps use.
 fn now() -> SystemTime {
-    telemetry::clock::wall().into()
+    telemetry::clock::wall_as_system_time()
 }
 
 fn parallax(url: &str, ca_file: &Path, is_big: bool) -> anyhow::Result<Command> {

@@ -5,4 +5,4 @@
 //! therefore not built. `tests/repo/build.rs` checks that the features are equal.
 
 // Cargo would otherwise report these dependencies as unused.
-use {parquet as _, support as _};
+use {parquet as _, support as _, unicode_width as _};

@@ -220,7 +220,7 @@ async fn a_deleted_monitor_can_be_corrected_until_its_log_is_erased() {
         .expect("monitor erase docs", false, "pass --yes")
         .await;
     scene.expect(erase, true, "record erased").await;
-    scene.expect(erase, false, "there is no record").await;
+    scene.expect(erase, false, "has no stored history").await;
     scene.expect(&outage, false, "no monitor named").await;
     scene.assert_audited("eraseRecord", "docs").await;
 }

@@ -298,10 +298,7 @@ pub(crate) fn channel(
 /// codes.
 pub(crate) async fn call_agent_rpcs(channel: Channel) -> Vec<Code> {
     let protocol_version = rpc::PROTOCOL_VERSION;
-    let hello = v1::WatchHello {
-        protocol_version,
-        ..Default::default()
-    };
+    let hello = support::member::hello();
     let hello = v1::WatchRequest {
         message: Some(v1::watch_request::Message::Hello(hello)),
     };
@@ -390,7 +387,7 @@ async fn watch(
     let hello = v1::WatchHello {
         protocol_version,
         agent_version: "0.0.1".to_owned(),
-        ..Default::default()
+        ..support::member::hello()
     };
     let message = Some(v1::watch_request::Message::Hello(hello));
     let (sender, requests) = tokio::sync::mpsc::channel(1);
@@ -453,6 +450,39 @@ async fn serves_agents_one_protocol_version_apart() {
         refused.message().ends_with("upgrade the agent"),
         "{refused}"
     );
+    coordinator.stop().await;
+}
+
+#[tokio::test]
+async fn an_agent_before_0_10_is_told_to_upgrade_and_can_still_upload() {
+    let coordinator = Coordinator::start().await;
+    let channel = member(&coordinator).await;
+    let hello = v1::WatchHello {
+        agent_version: "0.9.0".to_owned(),
+        confirms_completely: false,
+        ..support::member::hello()
+    };
+    let message = Some(v1::watch_request::Message::Hello(hello));
+    let requests = tokio_stream::iter([v1::WatchRequest { message }]);
+    let mut schedules = ScheduleServiceClient::new(channel.clone());
+    let refused = schedules.watch(requests).await.map(drop).unwrap_err();
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    assert!(refused.message().contains("upgrade the agent"), "{refused}");
+
+    let hello = v1::ReportHello {
+        protocol_version: rpc::PROTOCOL_VERSION,
+        agent_version: "0.9.0".to_owned(),
+        ..Default::default()
+    };
+    let message = Some(v1::report_request::Message::Hello(hello));
+    let requests = tokio_stream::iter([v1::ReportRequest { message }]);
+    let mut evidence = EvidenceServiceClient::new(channel);
+    let mut responses = evidence.report(requests).await.unwrap().into_inner();
+    let opened = responses.message().await.unwrap().unwrap().message;
+    assert!(matches!(
+        opened,
+        Some(v1::report_response::Message::Opened(_))
+    ));
     coordinator.stop().await;
 }
 

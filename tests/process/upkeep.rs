@@ -61,7 +61,7 @@ async fn the_coordinator_warns_until_its_certificate_is_renewed() {
     std::fs::write(&key_file, key.serialize_pem()).unwrap();
     let issue = |days: u64| {
         let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-        params.not_after = (std::time::SystemTime::from(telemetry::clock::wall())
+        params.not_after = (telemetry::clock::wall_as_system_time()
             + std::time::Duration::from_secs(days * 86_400))
         .into();
         std::fs::write(&certificate, params.self_signed(&key).unwrap().pem()).unwrap();

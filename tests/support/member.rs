@@ -29,6 +29,12 @@ pub type ReportChannel = (
     Streaming<v1::ReportResponse>,
 );
 
+/// Returns the hello of an agent that cannot decrypt its credentials.
+#[must_use]
+pub fn hello() -> v1::WatchHello {
+    rpc::watch_hello(&[9; 32])
+}
+
 /// A client that authenticates with an agent's certificate and key.
 pub struct Member {
     channel: Channel,
@@ -77,7 +83,7 @@ impl Member {
     /// # Panics
     /// If the coordinator rejects the stream.
     pub async fn connect(&self) -> (mpsc::Sender<v1::WatchRequest>, Streaming<v1::WatchResponse>) {
-        self.connect_with(v1::WatchHello::default()).await
+        self.connect_with(hello()).await
     }
 
     /// Like [`Self::connect`], and announces the capabilities in `hello`.
@@ -90,7 +96,6 @@ impl Member {
     ) -> (mpsc::Sender<v1::WatchRequest>, Streaming<v1::WatchResponse>) {
         let (requests, sent) = mpsc::channel(1);
         let hello = v1::WatchHello {
-            protocol_version: rpc::PROTOCOL_VERSION,
             boot_id: "member".to_owned(),
             ..hello
         };
@@ -101,7 +106,7 @@ impl Member {
         (requests, responses.into_inner())
     }
 
-    /// Uploads records on a new stream, including the fields that [`v1`] lacks.
+    /// Uploads records on a new stream.
     ///
     /// # Panics
     /// If the coordinator does not acknowledge them.

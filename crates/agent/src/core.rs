@@ -62,7 +62,6 @@ use crate::peers::Peers;
 use crate::persistence::Persistence;
 use crate::probe_pool::ProbePool;
 use crate::reached::Reached;
-use crate::record::LatencyWindows;
 use crate::report_stream::ReportStream;
 use crate::spool::Spool;
 use crate::widget_checks::WidgetChecks;
@@ -94,7 +93,7 @@ struct Core {
     eras: EraMemory,
     memory: MonitorMemory,
     reached: Reached,
-    windows: LatencyWindows,
+    windows: window::Recorder,
     spool: Spool,
     persistence: Persistence,
     stream: ReportStream,
@@ -226,7 +225,7 @@ impl Core {
             eras: EraMemory::new(EraCache::MAX_ENDPOINTS),
             memory: MonitorMemory::default(),
             reached: Reached::restore(restored.reached),
-            windows: LatencyWindows::default(),
+            windows: window::Recorder::default(),
             spool: restored.spool,
             persistence: Persistence::new(restored.disk, boot),
             stream: ReportStream::new(claim, outputs.claims, outputs.relink, boot),
@@ -282,7 +281,7 @@ impl Core {
     fn poll_timeout(&self) -> Instant {
         let deadlines = [
             self.schedule.timetable.poll_timeout(),
-            self.windows.recorder.poll_timeout(),
+            self.windows.poll_timeout(),
             self.health.self_test.poll_timeout(),
             self.probes.poll_slow(),
             self.address_checks.poll_timeout(),
@@ -300,7 +299,7 @@ impl Core {
         self.check_lease_expiry(at);
         self.start_due(at);
         self.record_missed_slots();
-        self.windows.recorder.handle_timeout(at);
+        self.windows.handle_timeout(at);
         self.spool_windows();
         self.run_self_test(at);
         self.report_slow(at);

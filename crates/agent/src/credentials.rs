@@ -36,7 +36,7 @@ pub(crate) fn decrypt(recipient: &Recipient, message: &mut Message) {
 
 fn decrypt_probe(recipient: &Recipient, probe: &mut v1::ProbeSpec) {
     if probe.sealed_credential.is_empty() {
-        return; // The probe has no credential, or an older coordinator sent it unencrypted.
+        return; // The probe has no credential.
     }
     let decrypted = recipient.open(probe.url.as_bytes(), &probe.sealed_credential);
     let credential = decrypted

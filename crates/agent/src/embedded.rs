@@ -3,9 +3,6 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio_util::sync::CancellationToken;
-
-use crate::config::Config;
 use crate::identity::Identity;
 
 /// A process has one connection to its service manager, so this applies to the whole process.
@@ -19,15 +16,6 @@ pub(crate) fn is_embedded() -> bool {
 /// Records that another daemon in this process notifies the service manager.
 pub(crate) fn mark_embedded() {
     IS_EMBEDDED.store(true, Ordering::Relaxed);
-}
-
-/// Like [`run`](crate::run), but sends nothing to the service manager. The agent's watchdog
-/// keep-alives would otherwise hide a hang of the daemon that contains it.
-///
-/// # Errors
-/// Fails like [`run`](crate::run).
-pub async fn run_embedded(config: Config, shutdown: CancellationToken) -> anyhow::Result<()> {
-    crate::Agent::new(config).embedded().run(shutdown).await
 }
 
 /// Returns the SHA-256 hash of the public key of the agent that is enrolled in `state_dir`. Returns

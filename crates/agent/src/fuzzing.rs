@@ -147,7 +147,7 @@ impl FakeCoordinator {
             token: 1,
             lanes: self.states(),
             credit_records: rpc::limits::CREDIT_RECORDS,
-            accepts_window_parts: false,
+            accepts_window_parts: true,
         }
     }
 

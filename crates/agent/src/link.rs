@@ -202,20 +202,13 @@ impl Link {
     ) -> Result<(mpsc::Sender<v1::WatchRequest>, Streaming<v1::WatchResponse>), Status> {
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let hello = v1::WatchHello {
-            protocol_version: PROTOCOL_VERSION,
             agent_version: version(),
             boot_id: self.boot_id.clone(),
-            have_revision: 0,
-            claim: None,
-            runs_on_demand: true,
             peer_port: self.peer_port.into(),
             name_servers: resolvers::upstream_addresses(&self.route.dialer.current_name_servers()),
             traces: IS_SUPPORTED && self.config.probe_proxy.is_none(),
-            renews: true,
-            sealing_key: sealing_key.to_vec(),
-            shows_certificates: true,
-            confirms_completely: true,
             probe_options: agent_capabilities().map(str::to_owned).collect(),
+            ..rpc::watch_hello(sealing_key)
         };
         let message = Some(v1::watch_request::Message::Hello(hello));
         // The queue is new, so it cannot be full.
@@ -259,7 +252,6 @@ impl Link {
             agent_version: version(),
             boot_id: self.boot_id.clone(),
             epoch: claim.epoch,
-            claim: None,
             lanes: claim.lanes,
             references: self.config.canaries.clone(),
             token: Some(claim.token),

@@ -45,7 +45,7 @@ impl LostTime {
                 facts.raw_failure = Some(raw_failure(failure, &report.summary));
             }
 
-            // Older coordinators and the agent's own latency windows rely on this outcome.
+            // The agent's own latency windows rely on this outcome.
             let reason = Reason::ProberInternal;
             let seconds = Duration::from_micros(stalled_us).as_secs_f64();
             report.outcome = Outcome::Inconclusive { reason };

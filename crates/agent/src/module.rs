@@ -16,7 +16,7 @@ use probe::{Template, TemplateError};
 pub use read::ModuleError;
 
 /// The module used when a request does not name one.
-pub const DEFAULT_MODULE: &str = "mcp";
+pub(crate) const DEFAULT_MODULE: &str = "mcp";
 
 /// The HTTP modules of `blackbox_exporter`'s default configuration. Unless they are configured, they
 /// stand for [`DEFAULT_MODULE`].

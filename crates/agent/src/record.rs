@@ -17,7 +17,7 @@ use rpc::{
 };
 
 pub(crate) use cause::{Cause, Extent};
-pub(crate) use latency::{LatencyWindows, latencies};
+pub(crate) use latency::{latencies, take_records, take_unnumbered_records};
 
 use crate::item::Item;
 use crate::self_test::{Failure, Masks};
@@ -287,8 +287,8 @@ fn failing_check(report: &Report) -> Option<v1::FailingCheck> {
     })
 }
 
-/// Returns the report's summary. That of a degraded probe ends with a cause, which coordinators up
-/// to release 0.5.0 read after `); `.
+/// Returns the report's summary. That of a degraded probe ends with a cause, because lists of
+/// probes show only the summary.
 fn summary(report: &Report) -> String {
     if let Outcome::Degraded { checks } = &report.outcome
         && check_naming_clients(report).is_none()

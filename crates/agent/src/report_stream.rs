@@ -96,16 +96,12 @@ impl ReportStream {
     pub(crate) fn handle_opened(
         &mut self,
         spool_id: u64,
-        mut stream: OpenedStream,
+        stream: OpenedStream,
         disk: Option<&Disk>,
     ) -> Option<OpenedStream> {
         if spool_id != self.claim.spool_id {
             // The stream was opened for the previous spool. The link is about to reconnect.
             return None;
-        }
-        if stream.opened.token == 0 {
-            // Older coordinators do not issue a token, so keep the previous one.
-            stream.opened.token = self.claim.token;
         }
         // Store the epoch and token before sending anything, so that they are still known after a
         // restart.

@@ -68,10 +68,6 @@ pub trait Facts<E> {
     fn monitor_count(&self, _agent: &str) -> Option<usize> {
         None
     }
-    /// Returns whether a monitor's evaluator lists network findings. That of release 0.5.0 does not.
-    fn lists_findings(&self, _name: &str) -> bool {
-        true
-    }
     /// Returns a monitor's options, which list the warnings that it ignores.
     fn options(&self, _name: &str) -> MonitorOptions {
         MonitorOptions::default()

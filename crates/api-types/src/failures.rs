@@ -44,8 +44,7 @@ pub struct IncidentDetail {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hidden_deliveries: Option<HiddenDeliveries>,
     /// The sorted monitors of each timeline entry that a user wrote for only some members, by the
-    /// entry's position. Only the notifier reads this, and it is not part of the stable API.
-    #[doc(hidden)]
+    /// entry's position. Only the notifier reads this.
     #[serde(skip)]
     pub audiences: BTreeMap<usize, Vec<String>>,
 }

@@ -381,7 +381,6 @@ pub struct IncidentResolution {
 #[serde(deny_unknown_fields)]
 pub struct NewNote {
     /// The note, at most 2,000 characters.
-    #[serde(alias = "note")]
     pub text: String,
     /// Whether status pages show the note.
     #[serde(default)]

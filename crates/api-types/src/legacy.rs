@@ -3,8 +3,6 @@
 
 use crate::incidents::Incident;
 use crate::member_facts::{FactsByMonitor, FailingCount, MemberFacts};
-use crate::status::Status;
-use crate::status_detail::Unwatched;
 
 /// Ends the `summary` of a member whose failure ended with an edit. Released clients read it, so this
 /// text must not change.
@@ -65,19 +63,4 @@ pub fn weakness_cause_in(sentence: &str) -> &str {
     sentence
         .split_once(", because ")
         .map_or(sentence, |(_, cause)| cause)
-}
-
-/// Starts the warning about a monitor that no agent can watch. The CLI of releases up to 0.8.0 looks
-/// for it, so this text must not change.
-pub const UNWATCHED: &str = "no agent can watch this monitor";
-
-/// Reads why no agent can watch a monitor from the status of release 0.8.0 or earlier.
-#[must_use]
-pub fn unwatched_in(status: &Status) -> Option<Unwatched> {
-    let mut warnings = status.warnings.iter();
-    let cause = warnings.find_map(|warning| warning.detail.strip_prefix(UNWATCHED))?;
-    Some(Unwatched {
-        cause: cause.trim_start_matches(": ").to_owned(),
-        is_address_blocked: cause.contains("--allow"),
-    })
 }

@@ -111,7 +111,7 @@ pub use gate_detail::{
 };
 pub use host_fault::HostFault;
 pub use installer::{AgentNetwork, Installer, PEER_HINT};
-pub use legacy::{EDIT_NOTE, UNWATCHED, facts_in, has_edit_note, unwatched_in, weakness_cause_in};
+pub use legacy::{EDIT_NOTE, facts_in, has_edit_note, weakness_cause_in};
 pub use lenient::Lenient;
 pub use local_time::{local_end, local_time, time_zone};
 pub use names::{numbered, short_name};

@@ -130,10 +130,10 @@ impl AddressStatus {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[non_exhaustive]
 pub struct StatusFindings {
-    /// The open findings. Coordinators up to release 0.5.0 report none.
+    /// The open findings.
     #[serde(default)]
     pub network_findings: Vec<NetworkFinding>,
-    /// The target's addresses. Coordinators up to release 0.5.0 report none.
+    /// The target's addresses.
     #[serde(default)]
     pub addresses: Vec<AddressStatus>,
     /// The kinds of warning that the monitor ignores.
@@ -142,8 +142,7 @@ pub struct StatusFindings {
     /// The patterns of the tools whose changes it ignores.
     #[serde(default)]
     pub ignore_tools: Vec<String>,
-    /// The server's widgets, if the monitor checks them. The type is not part of the stable API.
-    #[doc(hidden)]
+    /// The server's widgets, if the monitor checks them.
     #[serde(default)]
     pub widgets: Option<WidgetReport>,
 }

@@ -34,7 +34,7 @@ pub struct RegionPhases {
 pub struct PhasePercentiles {
     /// Median, in milliseconds.
     pub p50_ms: f64,
-    /// 90th percentile, in milliseconds. Coordinators up to release 0.7.0 omit it.
+    /// 90th percentile, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p90_ms: Option<f64>,
     /// 95th percentile, in milliseconds.

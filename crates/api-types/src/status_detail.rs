@@ -34,7 +34,7 @@ pub struct StatusDetail {
     #[serde(skip)]
     pub p90_ms: BTreeMap<String, f64>,
     /// Number of independent agents among all of the monitor's agents, as incidents count them. `witnesses.independent`
-    /// leaves out an agent that the server blocks or that has been faulty for 5 minutes. Coordinators up to release 0.9.0 omit it.
+    /// leaves out an agent that the server blocks or that has been faulty for 5 minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub independent_agents: Option<u32>,
     /// The share of probes that fail. Present only while the verdict is about a target that fails
@@ -81,7 +81,7 @@ pub struct StatusDetail {
     /// The tools that keep returning errors without `isError`. They do not affect the verdict. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub error_results: Vec<Lenient<ErrorResult>>,
-    /// The latency of each tool that was called recently. Absent if there are none. Agents up to release 0.6.0 do not time calls.
+    /// The latency of each tool that was called recently. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tool_latency: Vec<ToolLatency>,
     /// The kinds of warning that the monitor ignores. Absent if there are none.

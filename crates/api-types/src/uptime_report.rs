@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -239,9 +239,9 @@ impl UptimeReport {
 
     /// Converts a time to the report's time zone.
     #[must_use]
-    pub fn local(&self, time: Time) -> Zoned {
+    pub fn local(&self, time: Time) -> ZonedDateTime {
         time.0
-            .to_zoned(TimeZone::get(self.zone_name()).unwrap_or(TimeZone::UTC))
+            .to_zoned_datetime(TimeZone::get(self.zone_name()).unwrap_or(TimeZone::UTC))
     }
 
     /// Returns one row for each monitor and region. A monitor without latencies has one row.

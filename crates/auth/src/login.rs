@@ -91,7 +91,6 @@ pub async fn begin(
 ///
 /// # Errors
 /// Fails like [`begin`], and names the option that may help.
-#[doc(hidden)]
 pub async fn begin_login(
     net: &mut Net,
     challenge: &Challenge,

@@ -9,7 +9,7 @@ pub use resource::{Fit, ResourceMetadata};
 pub use server::{IssuerFit, ServerMetadata};
 
 /// The maximum size of a metadata document. Real documents have a few KiB.
-pub const MAX_DOCUMENT_BYTES: usize = 64 << 10;
+pub(crate) const MAX_DOCUMENT_BYTES: usize = 64 << 10;
 /// Further entries of a list are ignored.
 const MAX_LIST: usize = 64;
 /// A string with more bytes than this is treated as absent.

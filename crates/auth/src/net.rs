@@ -191,7 +191,6 @@ impl Net {
     }
 
     /// Like [`Self::new`], with the longer timeouts of a person's login.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_login(dialer: &Dialer, home: Home) -> Self {
         Self {

@@ -53,7 +53,7 @@ pub fn of_resource(target: &Url, named: Option<&Url>) -> Vec<(Origin, Url)> {
 
 /// Returns the candidate URLs of an issuer's metadata, in the order in which to try them.
 #[must_use]
-pub fn of_server(issuer: &Url) -> Vec<Url> {
+pub(crate) fn of_server(issuer: &Url) -> Vec<Url> {
     const OAUTH: &str = "/.well-known/oauth-authorization-server";
     const OPENID: &str = "/.well-known/openid-configuration";
     let path = issuer.path().trim_end_matches('/');

@@ -112,7 +112,6 @@ impl Renewal {
 
     /// Retries a refused login at once, unless the refusal is final. The stored error may have passed,
     /// and a restart must not put the next attempt off.
-    #[doc(hidden)]
     #[must_use]
     pub fn retrying_login(mut self, now: Ms) -> Self {
         if self.is_user && self.record.refused.is_some() {
@@ -215,7 +214,6 @@ impl Renewal {
 
     /// Like [`Self::handle_refusal`], for an OAuth error that is not about the grant or the client.
     /// A login is retried with the ordinary delays, and counts as refused only if the error lasts.
-    #[doc(hidden)]
     pub fn handle_passing_error(&mut self, refusal: Refusal, now: Ms) {
         let may_pass = self.is_user || refusal.reason != Reason::AuthCredentialRefused;
         self.handle_failure(refusal, may_pass, now);

@@ -91,9 +91,6 @@ pub(crate) enum Error {
     /// The stored login cannot be read, written or deleted.
     #[error("{0}")]
     Login(String),
-    /// The coordinator is too old for the named feature.
-    #[error("the coordinator does not support {0}; upgrade it")]
-    Unsupported(&'static str),
     /// The CI platform did not provide an OIDC ID token.
     #[error(
         "no API key was given, and the CI pipeline's ID token could not be obtained: {0}; \
@@ -153,9 +150,7 @@ impl Error {
         match self {
             Self::Key { .. } | Self::Login(_) | Self::IdToken(_) | Self::Setup(_) => exit::CONFIG,
             Self::Plaintext(_) | Self::DotSegment(_) => exit::USAGE,
-            Self::UnexpectedResponse(_) | Self::InvalidResponse(_) | Self::Unsupported(_) => {
-                exit::UNHEALTHY
-            }
+            Self::UnexpectedResponse(_) | Self::InvalidResponse(_) => exit::UNHEALTHY,
             Self::Unreachable { .. } | Self::IdTokenService(_) => exit::UNREACHABLE,
             Self::Refused { status, .. } => match status.as_u16() {
                 401 | 403 | 429 => exit::REFUSED,

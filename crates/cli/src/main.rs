@@ -100,7 +100,6 @@ enum Command {
     /// Show uptime, outages and latency for a month
     Report(report::ReportArgs),
     /// List or withdraw corrections of the past
-    #[command(alias = "corrections")]
     Correction(Box<commands::correction::CorrectionArgs>),
     /// Export all definitions, or the history of one monitor
     Export(export::ExportArgs),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::maintenance::{MaintenanceList, MaintenancePeriod, MaintenancePlan, Recurrence};
 use api_types::{local_time, time_zone};
-use jiff::{SignedDuration, Span, Timestamp, Zoned};
+use jiff::{SignedDuration, Span, Timestamp, ZonedDateTime};
 use model::MonitorId;
 use model::monitor::FieldError;
 use serde::Deserialize;
@@ -29,7 +29,7 @@ struct Fields {
 /// A validated entry.
 pub(crate) struct Series {
     fields: Fields,
-    first_start: Zoned,
+    first_start: ZonedDateTime,
     length: SignedDuration,
 }
 
@@ -104,7 +104,7 @@ impl Series {
             .public_text
             .map(|it| it.trim().to_owned())
             .filter(|it| !it.is_empty());
-        let first_start = from.to_zoned(zone.unwrap_or(jiff::tz::TimeZone::UTC));
+        let first_start = from.to_zoned_datetime(zone.unwrap_or(jiff::tz::TimeZone::UTC));
         Ok(Self {
             fields,
             first_start,

@@ -34,7 +34,7 @@ mod tracker;
 pub use compression::{Unpackable, digest_of, fingerprint_of};
 pub use diff::diff;
 pub use lock::{Lock, LockError, SCHEMA_VERSION, Seen};
-pub use review::identity::{change_id, change_id_without};
+pub use review::identity::change_id;
 pub use review::{
     add_growth, diff_with_findings, diff_with_findings_without, review, rule_id, with_requirements,
 };

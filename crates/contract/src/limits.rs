@@ -20,31 +20,31 @@ pub const MAX_LOCK_BYTES: usize = 16 << 20;
 pub const MAX_KNOWN: usize = 8;
 
 /// Maximum total size of the compressed tool lists stored per server.
-pub const MAX_HELD_BYTES: usize = 1 << 20;
+pub(crate) const MAX_HELD_BYTES: usize = 1 << 20;
 
 /// Maximum number of agents whose observations are tracked per server. It matches the maximum
 /// number of agents per monitor.
-pub const MAX_SIGHTINGS: usize = 64;
+pub(crate) const MAX_SIGHTINGS: usize = 64;
 
 /// Maximum number of entries in the pin history, which records who approved each tool list.
-pub const MAX_HISTORY: usize = 100;
+pub(crate) const MAX_HISTORY: usize = 100;
 
 /// Maximum length of an approval comment, in characters.
-pub const MAX_COMMENT_CHARS: usize = 500;
+pub(crate) const MAX_COMMENT_CHARS: usize = 500;
 
 /// Maximum number of listed changes per class. Further changes are only counted. The limit is per
 /// class so that many harmless changes cannot hide a serious one.
 pub const MAX_CHANGES: usize = 250;
 
 /// Maximum length of a change's JSON Pointer, in characters.
-pub const MAX_POINTER_CHARS: usize = 256;
+pub(crate) const MAX_POINTER_CHARS: usize = 256;
 
 /// Maximum length of a change's description, in characters.
-pub const MAX_WHAT_CHARS: usize = 400;
+pub(crate) const MAX_WHAT_CHARS: usize = 400;
 
 /// Maximum number of changed `anyOf`, `allOf` or `oneOf` members on each side for which the diff
 /// tries to match old members to new ones.
-pub const MAX_PAIRED: usize = 64;
+pub(crate) const MAX_PAIRED: usize = 64;
 
 /// The work that one diff may spend on following references, pairing members and comparing patterns,
 /// each of which can be exponential. A unit is about one JSON value. The remaining changes count as breaking.

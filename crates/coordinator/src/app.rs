@@ -79,20 +79,6 @@ pub async fn run_with_consumers(
     coordinator.with_bound(bound).run(shutdown).await
 }
 
-/// Like [`run`], and also runs `local_agent` in this process.
-///
-/// # Errors
-/// As for [`run`]. The agent counts as a background task.
-pub async fn run_with_local_agent(
-    config: Config,
-    local_agent: LocalAgent,
-    shutdown: CancellationToken,
-    bound: oneshot::Sender<Bound>,
-) -> anyhow::Result<()> {
-    let coordinator = Coordinator::new(config).with_local_agent(local_agent);
-    coordinator.with_bound(bound).run(shutdown).await
-}
-
 /// `local_agent` comes with the token that stops it.
 async fn run_supervised(
     config: &Settings,
@@ -227,7 +213,7 @@ fn accept_connections(
     shutdown: &CancellationToken,
     tasks: &mut TaskGroup,
 ) -> anyhow::Result<Incoming> {
-    let now = telemetry::clock::wall().into();
+    let now = telemetry::clock::wall_as_system_time();
     let certificates = Certificates::start(
         &state.agents.ca,
         config.api_certificate()?,
@@ -246,7 +232,7 @@ async fn build_state(
     data: &DataPlane,
     addresses: Bound,
 ) -> anyhow::Result<Arc<AppState>> {
-    let ca = CaManager::open(&data.store, telemetry::clock::wall().into()).await;
+    let ca = CaManager::open(&data.store, telemetry::clock::wall_as_system_time()).await;
     let inputs = wiring::Inputs {
         config,
         data,

@@ -65,11 +65,10 @@ pub use app::fuzzing;
 pub use app::heartbeat::Heartbeat;
 pub use app::listeners::Bound;
 pub use app::local_agent::LocalAgent;
-pub use app::replica::run_replica;
 pub use app::replica::settings::Cluster;
 #[cfg(any(test, feature = "simulation"))]
 pub use app::simulation;
-pub use app::{run, run_with_consumers, run_with_local_agent};
+pub use app::{run, run_with_consumers};
 pub use control::feed::{FeedConsumer, FeedConsumers, FeedTransition};
 pub use deploys::PrometheusAccess;
 pub use history::retention::{Retention, RetentionError};

@@ -138,7 +138,7 @@ impl LaneSender {
     }
 
     /// Like [`Self::poll_offer`], but returns only backlog, oldest first.
-    pub fn poll_backlog(&mut self, limit: usize) -> Option<Offer> {
+    pub(crate) fn poll_backlog(&mut self, limit: usize) -> Option<Offer> {
         let span = self.backlog.pop_front()?;
         let (span, rest) = split(span, limit);
         if let Some(rest) = rest {

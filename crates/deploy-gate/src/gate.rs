@@ -188,7 +188,7 @@ impl Gate {
 
     /// Reports an `outage` verdict that began at `since`. It rolls back, unless it began before the
     /// end of the warm-up. The probes show whether such an outage continues.
-    pub fn handle_outage(&mut self, since: Ms, now: Ms) {
+    pub(crate) fn handle_outage(&mut self, since: Ms, now: Ms) {
         if since >= self.warmup_until {
             let reason = self.with_failure("An outage began after the warm-up.".to_owned());
             self.decide(Decision::Rollback, reason, now);
@@ -198,7 +198,7 @@ impl Gate {
     /// Reports that the server has locked its users out since the deploy. It rolls back with the
     /// sentences `reason` if the gate's own probes, which follow the warm-up, are refused too.
     /// Repeat the call while the lockout lasts.
-    pub fn handle_lockout(&mut self, reason: &str, now: Ms) {
+    pub(crate) fn handle_lockout(&mut self, reason: &str, now: Ms) {
         if self.is_blind() {
             self.decide(Decision::Rollback, reason.to_owned(), now);
         }
@@ -206,7 +206,7 @@ impl Gate {
 
     /// Reports that the tool list has a breaking change that the baseline did not have.
     /// Repeat the call while that holds, because it is ignored during the warm-up.
-    pub fn handle_breaking_drift(&mut self, now: Ms) {
+    pub(crate) fn handle_breaking_drift(&mut self, now: Ms) {
         if now >= self.warmup_until {
             let reason = "The tool list has a breaking change.";
             self.decide(Decision::Rollback, reason.to_owned(), now);

@@ -38,7 +38,7 @@ pub use tracking::*;
 pub type Ms = u64;
 
 /// Minimum number of successful probes from which an agent's baseline p95 is usable.
-pub const MIN_BASELINE_PROBES: u64 = 30;
+pub(crate) const MIN_BASELINE_PROBES: u64 = 30;
 
 fn ms(duration: std::time::Duration) -> Ms {
     Ms::try_from(duration.as_millis()).unwrap_or(Ms::MAX)

@@ -28,7 +28,7 @@ pub(crate) struct Schedule {
 impl Gate {
     /// Reports the probe interval after the request caps, and the agents that are assigned and not
     /// excluded. Unless the rules set `timeout`, it grows until a good version can be promoted.
-    pub fn handle_schedule(&mut self, interval: Duration, assigned: &[Agent]) {
+    pub(crate) fn handle_schedule(&mut self, interval: Duration, assigned: &[Agent]) {
         let interval = ms(interval).max(1);
         let rounds = self.rounds_to_promote(assigned);
         let promotion_time = rounds.map(|rounds| rounds.saturating_mul(interval));

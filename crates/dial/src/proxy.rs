@@ -99,7 +99,7 @@ fn authorization(url: &Url) -> Result<Option<String>, ProxyError> {
 impl Proxy {
     /// Returns `true` if the proxy URL has credentials.
     #[must_use]
-    pub const fn has_credentials(&self) -> bool {
+    pub(crate) const fn has_credentials(&self) -> bool {
         self.authorization.is_some()
     }
 

@@ -26,7 +26,7 @@ pub struct WriteTimeout<T> {
 impl<T> WriteTimeout<T> {
     /// Minimum number of bytes that count as progress. Otherwise a peer could hold a connection
     /// open forever by reading single bytes.
-    pub const LEAST: usize = 4096;
+    pub(crate) const LEAST: usize = 4096;
 
     /// Wraps `io` with the given write timeout.
     pub const fn new(io: T, timeout: Duration) -> Self {

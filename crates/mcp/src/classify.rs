@@ -149,7 +149,7 @@ pub(crate) fn is_own_limit(head: &Head, body: &[u8]) -> bool {
     has_quota && !has_delay
 }
 
-/// Returns the fault for such a 429. Coordinators up to release 0.4.0 look for the mark in its text.
+/// Returns the fault for such a 429.
 fn own_quota(reply: &Reply, body: &[u8]) -> Option<Fault> {
     is_own_limit(&reply.head, body).then(|| {
         let status = reply.head.status.to_string();

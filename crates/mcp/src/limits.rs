@@ -24,7 +24,7 @@ pub const MAX_RETRY_AFTER: u64 = 86_400;
 
 /// Maximum number of bytes read from an error body. This is enough for a JSON-RPC error or the
 /// start of an HTML page.
-pub const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
+pub(crate) const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
 
 /// Maximum number of redirects that one request follows. This is the limit of the Python SDK client.
 pub const MAX_REDIRECTS: usize = 20;
@@ -33,7 +33,7 @@ pub const MAX_REDIRECTS: usize = 20;
 pub const TYPESCRIPT_REDIRECTS: usize = 5;
 
 /// Maximum size of an event that the Python SDK client accepts by default.
-pub const PYTHON_EVENT_BYTES: usize = 1 << 20;
+pub(crate) const PYTHON_EVENT_BYTES: usize = 1 << 20;
 
 /// Maximum number of events in one stream. A long tool call reports progress a few times a second.
 pub const MAX_EVENTS: usize = 4096;
@@ -43,26 +43,26 @@ pub const MAX_EVENTS: usize = 4096;
 pub const MAX_SERVER_REQUESTS: usize = 8;
 
 /// Maximum length of an event id that is sent back to resume a stream. Longer ids are ignored.
-pub const MAX_EVENT_ID_BYTES: usize = 1024;
+pub(crate) const MAX_EVENT_ID_BYTES: usize = 1024;
 
 /// Maximum number of times that one request's stream is resumed. Servers that close streams early
 /// usually do so once or twice.
-pub const MAX_RESUMES: u32 = 8;
+pub(crate) const MAX_RESUMES: u32 = 8;
 
 /// How long a stream may stay open after delivering its response, which should end it (2026-07-28
 /// transports/streamable-http). This is far longer than normal network delay.
-pub const STREAM_END: Duration = Duration::from_secs(2);
+pub(crate) const STREAM_END: Duration = Duration::from_secs(2);
 
 /// Delay before resuming a stream that has no `retry` field (2025-11-25 transports,
 /// "Resumability"). Browsers use a similar delay.
-pub const DEFAULT_RETRY: Duration = Duration::from_secs(1);
+pub(crate) const DEFAULT_RETRY: Duration = Duration::from_secs(1);
 
 /// Maximum number of tools that are called automatically because they are annotated as read-only. A
 /// sample is enough, and a gateway may aggregate very many tools.
-pub const MAX_READ_ONLY_CALLS: usize = 8;
+pub(crate) const MAX_READ_ONLY_CALLS: usize = 8;
 
 /// Maximum number of times that a tool may request input before it returns its result.
-pub const MAX_INPUT_ROUNDS: u32 = 4;
+pub(crate) const MAX_INPUT_ROUNDS: u32 = 4;
 
 /// Maximum number of items in a list of resources, templates or prompts, across all pages.
 pub const MAX_ITEMS: usize = 100_000;
@@ -74,17 +74,17 @@ pub const MAX_PAGES: u32 = 100;
 pub const MAX_TOOLS: usize = 10_000;
 
 /// Maximum length of a session id. Longer ids would exceed common header size limits.
-pub const MAX_SESSION_ID_BYTES: usize = 4096;
+pub(crate) const MAX_SESSION_ID_BYTES: usize = 4096;
 
 /// Maximum number of characters in the detail text of a step or check, which may quote the server.
 pub const MAX_DETAIL_CHARS: usize = 200;
 
 /// How long to wait for the body when the status already determines the result, as with an error
 /// status or an accepted notification. Some servers never finish such a body.
-pub const BODY_GRACE: Duration = Duration::from_secs(1);
+pub(crate) const BODY_GRACE: Duration = Duration::from_secs(1);
 
 /// Maximum length of a pagination cursor, which the probe has to send back.
-pub const MAX_CURSOR_BYTES: usize = 8 << 10;
+pub(crate) const MAX_CURSOR_BYTES: usize = 8 << 10;
 
 /// Maximum number of opened sessions that one probe tracks and closes. There can be several,
 /// because a rejected handshake may be retried.
@@ -92,11 +92,11 @@ pub const MAX_SESSIONS: usize = 4;
 
 /// Total time allowed for cleanup calls after a probe has failed. It may extend past the probe's
 /// total timeout.
-pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time allowed after cancellation for cleanup calls, and then again for closing sessions. The sum
 /// is less than the 5 s that an agent waits for its probes during shutdown.
-pub const CANCELLED_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CANCELLED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time allowed for closing a session. It is in addition to the probe's total timeout, so that a
 /// probe that timed out does not leak its session.

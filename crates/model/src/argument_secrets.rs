@@ -72,7 +72,7 @@ pub fn argument_secrets(arguments: &Map<String, Value>) -> Vec<&str> {
 
 /// Returns the values of [`argument_secrets`], each with its JSON Pointer within `arguments`.
 #[must_use]
-pub fn located_secrets(arguments: &Map<String, Value>) -> Vec<(String, &str)> {
+pub(crate) fn located_secrets(arguments: &Map<String, Value>) -> Vec<(String, &str)> {
     let mut found = Vec::new();
     collect_members(arguments, &mut String::new(), &mut found);
     found

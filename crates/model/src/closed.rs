@@ -26,7 +26,6 @@ impl UnknownWord {
 
 /// Returns the word in `known` that `given` spells if letter case and surrounding white space are
 /// ignored, or else `given`.
-#[doc(hidden)]
 #[must_use]
 pub fn spelling<'a>(given: &'a str, known: &[&'a str]) -> &'a str {
     let trimmed = input::text::trim(given);

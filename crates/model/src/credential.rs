@@ -27,9 +27,9 @@ crate::closed_words! {
 }
 
 /// Remaining validity, in seconds, below which a credential causes a note (14 days).
-pub const NOTE_SECONDS: i64 = 14 * 24 * 3600;
+pub(crate) const NOTE_SECONDS: i64 = 14 * 24 * 3600;
 /// Remaining validity, in seconds, below which a credential degrades the outcome (72 hours).
-pub const DEGRADE_SECONDS: i64 = 72 * 3600;
+pub(crate) const DEGRADE_SECONDS: i64 = 72 * 3600;
 
 impl ExpiryWarning {
     /// Returns the warning, if any, for a credential that expires at `ends_at`. Both arguments are

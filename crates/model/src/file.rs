@@ -3,7 +3,7 @@
 //! The top-level key selects one of two layouts:
 //!
 //! - `monitors`: a list of specs that each have a `name`, or a map from names to specs.
-//!   [`parse_with_sections`] accepts more keys beside it or in its place.
+//!   [`parse_definitions`] accepts more keys beside it or in its place.
 //! - Any key under which an MCP client lists its servers, such as `mcpServers`. Entries that start
 //!   a local program are skipped, because they cannot be probed over the network. So are entries
 //!   with a problem, unless no monitor remains.
@@ -182,28 +182,17 @@ pub fn parse(
 ///
 /// # Errors
 /// Returns all problems found in any of the files.
-pub fn parse_all(
+pub(crate) fn parse_all(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<MonitorFile, Problems> {
-    parse_with_sections(sources, variable, &[], &mut |_| Ok(()))
+    parse_definitions(sources, variable, &[], &mut |_| Ok(())).map(MonitorFile::from)
 }
 
-/// Works like [`parse_all`], but also accepts the top-level keys in `sections`, each with a list or
-/// map of named entries. Passes those entries to `read`. A file with a section needs no `monitors`.
+/// Parses several files as one set. Monitor names must be unique across the files.
 ///
-/// # Errors
-/// Returns all problems found in any of the files, including those that `read` returns.
-pub fn parse_with_sections(
-    sources: &[Source<'_>],
-    variable: &dyn Fn(&str) -> Option<String>,
-    sections: &[&str],
-    read: &mut ReadEntry<'_>,
-) -> Result<MonitorFile, Problems> {
-    parse_definitions(sources, variable, sections, read).map(MonitorFile::from)
-}
-
-/// Works like [`parse_with_sections`], and keeps each monitor's [`crate::MonitorOptions`].
+/// Also accepts the top-level keys in `sections`, each with a list or map of named entries, and passes
+/// those entries to `read`. A file with a section needs no `monitors`.
 ///
 /// # Errors
 /// Returns all problems found in any of the files, including those that `read` returns.

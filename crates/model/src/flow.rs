@@ -12,7 +12,7 @@ const MAX_PLACEHOLDERS: usize = 64;
 /// Maximum number of values that one call may capture.
 const MAX_CAPTURES: usize = 16;
 /// Maximum size of a captured value as text, in bytes. The value is sent back to the server.
-pub const MAX_CAPTURE_BYTES: usize = 64 << 10;
+pub(crate) const MAX_CAPTURE_BYTES: usize = 64 << 10;
 
 /// Validates a sequence of calls and returns all errors, such as placeholders that no earlier call
 /// captures and clean-up calls that are not last.
@@ -101,8 +101,7 @@ pub fn names(arguments: &Map<String, Value>) -> BTreeSet<String> {
     names.map(str::to_owned).collect()
 }
 
-/// Returns the name in each placeholder, including repeated ones. Internal to Parallax.
-#[doc(hidden)]
+/// Returns the name in each placeholder, including repeated ones.
 #[must_use]
 pub fn placeholders(arguments: &Map<String, Value>) -> Vec<&str> {
     let mut found = Vec::new();

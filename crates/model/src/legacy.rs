@@ -1,5 +1,5 @@
-//! Parses a probe's summary where its facts are not available as fields: in the data of replicas up
-//! to release 0.5.0, and in the API's released `LastProbe`.
+//! Parses a probe's summary where its facts are not available as fields: in the description that
+//! an agent uploads, and in the API's `LastProbe`.
 
 use crate::{Reason, Step};
 

@@ -113,7 +113,7 @@ pub use refusal::{QUOTA_MARK, asks_for_browser, is_aimed_at_caller, states_quota
 pub use report::Report;
 pub use round_trip::round_trip_us;
 pub use route::ConnectTo;
-pub use setup::{TrialTools, agent_command, name_read_only_tools, read_yaml_spec};
+pub use setup::{TrialTools, agent_command, read_yaml_spec};
 pub use step::{ListKind, Phase, Step};
 pub use target::TargetUrl;
 pub use tool_choice::{ToolChoice, slow_call};

@@ -16,9 +16,9 @@ use std::ops::Range;
 use crate::escapes;
 
 /// Takes the place of a secret.
-pub const REDACTED: &str = "[redacted]";
+pub(crate) const REDACTED: &str = "[redacted]";
 /// How much of a text [`start`] keeps. This is well beyond what any quote shows.
-pub const START_BYTES: usize = 16 << 10;
+pub(crate) const START_BYTES: usize = 16 << 10;
 /// How much of a value decides whether it is a secret. Without a limit, a text of many rejected
 /// values would cost quadratic time.
 const JUDGED_BYTES: usize = 256;
@@ -49,7 +49,7 @@ pub fn in_place(text: &mut String) {
 }
 
 /// Masks the [`secrets`] in a text that was cut without an ellipsis.
-pub fn in_cut(text: &mut String) {
+pub(crate) fn in_cut(text: &mut String) {
     text.push_str(ELLIPSIS);
     in_place(text);
     text.truncate(text.strip_suffix(ELLIPSIS).unwrap_or(text).len());

@@ -47,7 +47,7 @@ pub use diff::FieldChange;
 pub use gate::{ErrorRateSpec, GateSpec, HistoryCheckSpec, PromqlSpec, ThresholdSpec};
 pub use id::{LANES, MonitorId, MonitorIdError, SHARDS};
 pub use ignored::WarningKind;
-pub use maintenance::{LONGEST_MAINTENANCE, WindowSpec, length_problem, reason_problem};
+pub use maintenance::{WindowSpec, length_problem, reason_problem};
 pub use options::{MonitorOptions, PromptSpec};
 pub use policy::{OutageRule, PolicySpec, Preset};
 pub use secret::Secret;

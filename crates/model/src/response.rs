@@ -16,7 +16,7 @@ use crate::{mask, text};
 /// Maximum size of a body, in bytes.
 pub const MAX_BODY_BYTES: usize = 4 << 10;
 /// Maximum length of an excerpt, in characters.
-pub const MAX_EXCERPT_CHARS: usize = 200;
+pub(crate) const MAX_EXCERPT_CHARS: usize = 200;
 /// Maximum length of a header's value, in characters.
 const MAX_HEADER_CHARS: usize = 300;
 /// Maximum size of all header names and values.
@@ -25,7 +25,7 @@ const MAX_HEADERS_BYTES: usize = 1 << 10;
 pub const SHORTENED: &str = "shortened";
 
 /// The monitor field that turns capturing off, and the label under which it is stored.
-pub const CAPTURE_RESPONSE: &str = "capture_response";
+pub(crate) const CAPTURE_RESPONSE: &str = "capture_response";
 
 /// The headers that identify a request in a server's logs. Those of applications come first.
 const ID_HEADERS: [&str; 15] = [

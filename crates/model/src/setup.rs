@@ -6,12 +6,7 @@ use serde_json::{Value, json};
 use crate::fields::Node;
 use crate::monitor::validation::MAX_CALLS;
 use crate::tool_result::ResultPreview;
-use crate::{CheckId, MonitorDefinition, Report, fields, file};
-
-/// A report cannot gain a field, so the tools are the detail of a check that passed.
-const TOOLS_MARK: &str = "read-only tools: ";
-const ARGUMENTS_MARK: &str = "(…)";
-const MAX_TOOLS: usize = 24;
+use crate::{MonitorDefinition, fields, file};
 
 /// Maximum size of the definitions in [`TrialTools`].
 const MAX_TRIAL_TOOLS_BYTES: usize = 96 << 10;
@@ -21,7 +16,7 @@ const MAX_TRIAL_TOOLS_BYTES: usize = 96 << 10;
 pub struct TrialTools {
     /// The name, the annotations and the input schema of each tool, as in `tools/list`.
     pub tool_definitions: Vec<Value>,
-    /// The results of the calls, in order. Agents up to release 0.6.0 send none.
+    /// The results of the calls, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub call_results: Vec<ResultPreview>,
 }
@@ -52,62 +47,6 @@ impl TrialTools {
             ..Self::default()
         }
     }
-
-    /// Returns the tools that the report of an agent before 0.6.0 names.
-    #[must_use]
-    pub fn named_in(report: &Report) -> Self {
-        let names = read_only_tools(report).into_iter().flatten();
-        let tools =
-            names.map(|(name, _)| json!({ "name": name, "annotations": { "readOnlyHint": true } }));
-        Self {
-            tool_definitions: tools.collect(),
-            ..Self::default()
-        }
-    }
-}
-
-/// Names the read-only tools of a server's list in its report.
-pub fn name_read_only_tools(report: &mut Report, tools: &[Value]) {
-    let names = tools.iter().filter_map(|tool| {
-        let name = tool["name"].as_str()?;
-        let is_plain = name.len() <= 128 && name.bytes().all(|it| it.is_ascii_graphic());
-        let is_callable = tool["annotations"]["readOnlyHint"] == true
-            && tool["execution"]["taskSupport"] != "required";
-        let mark = tool["inputSchema"]["required"]
-            .get(0)
-            .map_or("", |_| ARGUMENTS_MARK);
-        (is_plain && is_callable).then(|| (mark, format!("{name}{mark}")))
-    });
-    let names = std::collections::BTreeSet::from_iter(names).into_iter();
-    let names = Vec::from_iter(names.take(MAX_TOOLS).map(|it| it.1));
-    let check = report
-        .checks
-        .iter_mut()
-        .find(|it| it.id == CheckId::ListToolsArray && it.passed);
-    if let Some(check) = check.filter(|_| !names.is_empty()) {
-        check.detail = Some(format!("{TOOLS_MARK}{}", names.join(" ")));
-    }
-}
-
-/// Returns those tools, each with whether it needs arguments.
-fn read_only_tools(report: &Report) -> Option<Vec<(&str, bool)>> {
-    let check = report
-        .checks
-        .iter()
-        .find(|it| it.id == CheckId::ListToolsArray)?;
-    let names = check
-        .detail
-        .as_deref()?
-        .strip_prefix(TOOLS_MARK)?
-        .split(' ');
-    Some(
-        names
-            .map(|it| {
-                it.strip_suffix(ARGUMENTS_MARK)
-                    .map_or((it, false), |it| (it, true))
-            })
-            .collect(),
-    )
 }
 
 /// Returns the shell command that starts a new agent.

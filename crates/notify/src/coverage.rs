@@ -29,7 +29,7 @@ impl Coverage {
     }
 
     /// Returns the coverage by the channels that `counts` selects, including escalations.
-    pub fn by_channels(resources: &ResourceSet, counts: impl Fn(&str) -> bool) -> Self {
+    pub(crate) fn by_channels(resources: &ResourceSet, counts: impl Fn(&str) -> bool) -> Self {
         let mut coverage = Self::default();
         for (_, route) in incident_routes(resources) {
             let mut channels = route.channel_references().into_iter();

@@ -263,7 +263,7 @@ fn clock(time: Time, context: &Context, now: Time) -> String {
         .as_deref()
         .and_then(|it| TimeZone::get(it).ok());
     let zone = zone.unwrap_or(TimeZone::UTC);
-    let [time, now] = [time, now].map(|it| it.0.to_zoned(zone.clone()));
+    let [time, now] = [time, now].map(|it| it.0.to_zoned_datetime(zone.clone()));
     let format = if time.date() == now.date() {
         "%T %Z"
     } else {

@@ -52,7 +52,6 @@ use self::incidents::{Live, Tracked};
 pub use self::lifecycle::RetryError;
 use self::queue::Queue;
 pub use self::reports::{ChannelStats, DeliveryFilter, LATENCY_BOUNDS, RESULTS};
-pub use self::routing::channel_scope;
 use self::storage::Key;
 pub use self::storage::{Table, Write};
 

@@ -32,7 +32,7 @@ impl Default for Exponential {
 
 impl Exponential {
     /// The initial scale. Bounds grow by 2.2%, which is also the maximum error of a quantile.
-    pub const SCALE: i32 = 5;
+    pub(crate) const SCALE: i32 = 5;
     /// The maximum number of buckets, which is Mimir's default limit. Beyond it, adjacent buckets
     /// are merged.
     pub const MOST: usize = 160;

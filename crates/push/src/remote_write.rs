@@ -23,7 +23,7 @@ const MAX_SAMPLES: usize = 5000;
 const MAX_REQUEST_BYTES: usize = 2 << 20;
 
 /// The bit pattern of the NaN value that marks a series as stale ("Stale Markers").
-pub const STALE: u64 = 0x7ff0_0000_0000_0002;
+pub(crate) const STALE: u64 = 0x7ff0_0000_0000_0002;
 
 /// Converts successive collections to requests, and adds stale markers for series that disappear.
 #[derive(Debug)]

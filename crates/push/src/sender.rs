@@ -1,7 +1,7 @@
 //! Sends the queued batches, one request at a time.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use dial::{EgressProxy, Origin};
 use fetch::{Answer, CachedConnection, Fetch, FetchError, fetch_over};
@@ -76,7 +76,7 @@ impl Line {
         while let Some(part) = attempt.part() {
             let loaded = self.access.loaded();
             let answer = post(state, self, &loaded, part).await;
-            let now = SystemTime::from(telemetry::clock::wall());
+            let now = telemetry::clock::wall_as_system_time();
             let disposition = match &answer {
                 Ok(answer) => classify(self.protocol, answer, now),
                 Err(_) => Disposition::Retry { after: None },

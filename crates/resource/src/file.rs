@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::file::{
-    self, DefinitionFile, MonitorFile, Problems, ReadEntry, SectionEntry, Skipped, Source,
-};
+use model::file::{self, DefinitionFile, Problems, ReadEntry, SectionEntry, Skipped, Source};
 use model::monitor::FieldError;
 
 use crate::options::Options;
@@ -39,17 +37,6 @@ pub struct FullDefinition {
 
 /// Parses several files as one set. Returns their monitors, and their resources by kind and name.
 /// `variable` looks up the value of a variable.
-///
-/// # Errors
-/// Returns all problems found in any of the files.
-pub fn parse_files(
-    sources: &[Source<'_>],
-    variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<(MonitorFile, Vec<Definition>), Problems> {
-    parse_definitions(sources, variable).map(|(file, resources)| (file.into(), resources))
-}
-
-/// Works like [`parse_files`], and keeps each monitor's [`model::MonitorOptions`].
 ///
 /// # Errors
 /// Returns all problems found in any of the files.

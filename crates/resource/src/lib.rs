@@ -24,7 +24,7 @@ pub use channel::{
     PagerDutySpec, Service, SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
 };
 pub use file::{
-    Definition, FullDefinition, KEEP_MONITORS, parse_definitions, parse_files, parse_for_apply,
+    Definition, FullDefinition, KEEP_MONITORS, parse_definitions, parse_for_apply,
     parse_with_options,
 };
 pub use incident::{IncidentKind, IncidentSeverity};

@@ -1,8 +1,9 @@
 //! The gRPC protocol between agents and coordinators: the generated types, their conversion to
 //! model types, and the limits on messages and streams.
 //!
-//! This is the only interface between agent and coordinator. Fields may be added but never changed
-//! or removed. A test enforces this by comparing `proto/` with the committed descriptor set.
+//! This is the only interface between agent and coordinator. Fields may be added but never changed.
+//! A test enforces this by comparing `proto/` with the committed descriptor set. The number of a
+//! field that no supported release uses becomes `reserved`.
 
 mod call_limit;
 mod challenge;
@@ -12,27 +13,27 @@ mod lifetime;
 pub mod limits;
 mod outcome;
 mod probe_spec;
-mod quota;
 mod response;
 mod result_check;
+mod upgrade;
 mod watched_fault;
 mod window_parts;
 
 pub use call_limit::{attach_call_limit, call_limit_of};
 pub use challenge::is_browser_challenge;
 pub use failing_part::{attach_failing_part, issuer_host, working_era};
-pub use lifetime::{attach_lifetime, lifetime_of};
+pub use lifetime::attach_lifetime;
 pub use probe_spec::{decode_probe, encode_probe, unknown_options};
-pub use quota::states_quota;
 pub use response::{
     attach_response, failure_key, finding_of, mask_secrets, response_of, without_response,
 };
 pub use result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
+pub use upgrade::{decode_stored, upgrade};
 pub use watched_fault::{MAX_WATCHED_FAULTS, WatchedFault};
 pub use window_parts::{MAX_WINDOW_PARTS, combine_windows};
 
 /// The gRPC metadata key under which an agent reports the `host:port` that it has dialled for a
-/// watch stream. Releases up to 0.9.0 do not send it.
+/// watch stream.
 pub const DIALLED_METADATA: &str = "parallax-dialled";
 
 /// Types generated from `proto/parallax/v1`.
@@ -63,18 +64,32 @@ pub const fn speaks(protocol: u32) -> bool {
     protocol != 0 && protocol.abs_diff(PROTOCOL_VERSION) <= 1
 }
 
+/// Returns the part of the watch stream's first message that is the same for every agent.
+#[must_use]
+pub fn watch_hello(sealing_key: &[u8]) -> v1::WatchHello {
+    v1::WatchHello {
+        protocol_version: PROTOCOL_VERSION,
+        sealing_key: sealing_key.to_vec(),
+        runs_on_demand: true,
+        renews: true,
+        shows_certificates: true,
+        confirms_completely: true,
+        ..Default::default()
+    }
+}
+
 /// The server name in every coordinator's certificate. The mesh's CA issues this name only to
 /// coordinators, so agents can connect through any address.
 pub const COORDINATOR_NAME: &str = "coordinator.parallax.internal";
 
 /// The gRPC metadata key under which an agent lists its `allow` setting, comma-separated, when it
-/// opens a watch stream. The coordinator uses it only for warnings. Release 0.1.0 does not send it.
+/// opens a watch stream. The coordinator uses it only for warnings.
 pub const ALLOW_METADATA: &str = "parallax-allow";
 /// Maximum length of that list in bytes. An agent with a longer list omits it.
 pub const MAX_ALLOW_METADATA_BYTES: usize = 4096;
 
-/// The gRPC metadata key that an agent sets on its watch stream if its on-demand probes use an
-/// access token, a client certificate and an HTTP version. Release 0.2.0 ignores these fields.
+/// The gRPC metadata key that every agent sets on its watch stream. Without it, a coordinator of
+/// release 0.10.0 requests no on-demand probe that has a credential.
 pub const COMPLETE_ON_DEMAND_METADATA: &str = "parallax-complete-on-demand";
 
 /// The encoded `FileDescriptorSet` of `proto/`, as compiled into this build.

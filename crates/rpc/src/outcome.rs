@@ -81,7 +81,7 @@ pub fn outcome_from(record: &v1::ProbeOutcome) -> Result<Outcome, ConvertError> 
             let failure = Failure {
                 step: step_from(record.failed_step)?,
                 phase: phase_from(record.failed_phase)?,
-                reason: failure_reason(record)?,
+                reason: reason_of(record)?,
             };
             Ok(Outcome::of_failure(failure))
         }
@@ -97,17 +97,6 @@ pub fn outcome_from(record: &v1::ProbeOutcome) -> Result<Outcome, ConvertError> 
         }
         v1::OutcomeKind::Unspecified => Err(ConvertError::new("kind", "is missing")),
     }
-}
-
-/// Returns why a probe failed. Agents of release 0.1.0 report a 503 with `Retry-After` as a rate
-/// limit, so the status takes precedence.
-fn failure_reason(record: &v1::ProbeOutcome) -> Result<Reason, ConvertError> {
-    let reason = reason_of(record)?;
-    let status = record.detail.as_ref().map(|detail| detail.http_status);
-    if reason == Reason::RateLimited && status == Some(503) {
-        return Ok(Reason::Upstream5xx);
-    }
-    Ok(reason)
 }
 
 #[cfg(test)]

@@ -182,25 +182,3 @@ fn published_definitions_are_unchanged() {
         );
     }
 }
-
-#[test]
-fn a_503_that_an_older_agent_reports_as_a_rate_limit_is_a_failure() {
-    use Reason::{RateLimited, Upstream5xx};
-    for (http_status, expected) in [(503, Upstream5xx), (429, RateLimited), (0, RateLimited)] {
-        let mut record = v1::ProbeOutcome {
-            detail: Some(v1::OutcomeDetail {
-                http_status,
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        let reported = Outcome::Failed(Failure {
-            step: Step::Initialize,
-            phase: Phase::Wait,
-            reason: RateLimited,
-        });
-        convert::outcome_into(&reported, &mut record);
-        let outcome = convert::outcome_from(&record).unwrap();
-        assert_eq!(outcome.reason(), Some(expected), "{http_status}");
-    }
-}

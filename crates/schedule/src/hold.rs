@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Minimum duration of a pause.
-pub const SHORTEST: Duration = Duration::from_secs(1);
+pub(crate) const SHORTEST: Duration = Duration::from_secs(1);
 /// Maximum duration of a pause, whatever the origin requests.
-pub const LONGEST: Duration = Duration::from_secs(3600);
+pub(crate) const LONGEST: Duration = Duration::from_secs(3600);
 /// Maximum time for which an origin's other monitors pause because one was rate-limited. The
 /// coordinator's back-off requests have the same limit.
-pub const LONGEST_OF_OTHERS: Duration = Duration::from_secs(300);
+pub(crate) const LONGEST_OF_OTHERS: Duration = Duration::from_secs(300);
 /// Maximum number of entries. Beyond it, the entry that expires first is evicted. A gateway may
 /// rate-limit every monitor of an agent, and each monitor's health URL too.
 const MAX_ENTRIES: usize = 65_536;

@@ -29,5 +29,5 @@ pub use assign::{Candidate, Pool, assign};
 pub use budget::Budget;
 pub use gate_slots::{is_extra, mark, regular_interval};
 pub use hold::{Held, Holds};
-pub use load::{Demand, thin};
+pub use load::Demand;
 pub use timetable::{Due, MAX_ABSENT, Missed, MissedReason, Timetable};

@@ -11,7 +11,7 @@ use std::time::Duration;
 pub const STEP: Duration = Duration::from_secs(1);
 /// Maximum throttled interval, chosen to fit the protocol's 32-bit millisecond field. A cap is
 /// exceeded only if all monitors of the origin have this interval, which takes about a million.
-pub const LONGEST: Duration = Duration::from_secs(45 * 86_400);
+pub(crate) const LONGEST: Duration = Duration::from_secs(45 * 86_400);
 /// The ratio between consecutive values of [`stepped_factor`].
 const FACTOR_STEP: f64 = 1.125;
 
@@ -51,18 +51,6 @@ impl Demand {
         });
         capped.map_or(wanted, |capped| capped.max(wanted))
     }
-}
-
-/// Returns the interval for each of an origin's monitors, in order. Their combined requests per
-/// minute stay within `cap`, and each monitor stays within its own cap.
-#[must_use]
-pub fn thin(demands: &[Demand], cap: u32) -> Vec<Duration> {
-    let counted: Vec<(Demand, u32)> = demands.iter().map(|demand| (*demand, 1)).collect();
-    let factor = factor(&counted, cap);
-    let demands = demands.iter();
-    demands
-        .map(|demand| demand.throttled_interval(factor))
-        .collect()
 }
 
 /// Returns the smallest factor, at least 1, that meets `cap` when applied to every interval that
@@ -156,6 +144,17 @@ fn round_up_to_step(wanted: Duration, needed: f64) -> Duration {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    /// Returns the interval for each of an origin's monitors, in order. Their combined requests per
+    /// minute stay within `cap`, and each monitor stays within its own cap.
+    fn thin(demands: &[Demand], cap: u32) -> Vec<Duration> {
+        let counted: Vec<(Demand, u32)> = demands.iter().map(|demand| (*demand, 1)).collect();
+        let factor = factor(&counted, cap);
+        let demands = demands.iter();
+        demands
+            .map(|demand| demand.throttled_interval(factor))
+            .collect()
+    }
 
     const fn demand(seconds: u64, agents: u32, requests: u32, cap: Option<u32>) -> Demand {
         Demand {

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of peers per agent.
-pub const PEERS: usize = 8;
+pub(crate) const PEERS: usize = 8;
 /// Maximum number of agents that ping the same peer.
-pub const WATCHERS: usize = 32;
+pub(crate) const WATCHERS: usize = 32;
 /// Number of candidates that an agent considers. They are its neighbours on a hash ring, so few
 /// choices change when an agent joins.
 const NEIGHBOURS: usize = 64;

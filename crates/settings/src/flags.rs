@@ -25,7 +25,6 @@ pub fn parse<C: Parser>(args: impl IntoIterator<Item = OsString>) -> Result<C, c
 }
 
 /// Applies the rules to a command and its subcommands.
-#[doc(hidden)]
 #[must_use]
 pub fn adapt(command: Command) -> Command {
     let command = command.mut_args(|arg| with_clean_variable(with_parser(arg)));

@@ -140,7 +140,6 @@ impl Import {
                 .bind(counters.fence.max(counters.position)),
             feed,
             cursors,
-            schema::allow_window_parts_statement(),
             sql("UPDATE parallax.schema_info SET key_id = $1").bind(self.keyring.id().to_string()),
         ];
         self.run(statements).await

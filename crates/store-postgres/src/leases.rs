@@ -14,7 +14,7 @@ use crate::PostgresStore;
 use crate::sql::{Columns as _, Statement, sql, unsigned};
 
 /// The lease of the leader. The leases below it are the shards.
-pub const LEADER_LEASE: u16 = LANES;
+pub(crate) const LEADER_LEASE: u16 = LANES;
 
 /// How long a replica that has joined stays valid without a renewal.
 const INITIAL_TTL: Duration = Duration::from_secs(10);

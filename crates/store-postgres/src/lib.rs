@@ -42,10 +42,11 @@ mod writer;
 pub use database_url::DatabaseUrl;
 pub use error::OpenError;
 pub use import::Import;
-pub use leases::{ClusterView, Incarnation, LEADER_LEASE, Lease, Renewal, Replica};
+pub(crate) use leases::LEADER_LEASE;
+pub use leases::{ClusterView, Incarnation, Lease, Renewal, Replica};
 pub use postgres_store::{Options, PostgresStore};
 pub use rotation::rotate_key;
-pub use schema::{Migration, allow_window_parts, allows_window_parts, migrate, migrate_and_repair};
+pub use schema::{Migration, migrate, migrate_and_repair, was_used_with_schema_1};
 
 #[cfg(test)]
 mod tests;

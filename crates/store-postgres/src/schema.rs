@@ -3,9 +3,6 @@
 //! A migration that only adds to the schema (*expand*) leaves `oldest_program` unchanged, so that
 //! the previous release keeps running during a rolling upgrade. A later release removes what is no
 //! longer used (*contract*) and raises it.
-//!
-//! A *deferred* step excludes the previous release, but this release also runs without it. A new
-//! database gets it at once. For an existing one, the replicas apply it after all are upgraded.
 
 use std::time::Duration;
 
@@ -31,13 +28,10 @@ pub(crate) const STEPS: &[Step] = &[
         oldest_program: 1,
     },
     Step {
-        script: "",
-        oldest_program: WINDOW_PARTS_VERSION,
+        script: include_str!("../migrations/2.sql"),
+        oldest_program: 2,
     },
 ];
-
-/// The deferred version from which stored latency windows can have parts. It changes no table.
-const WINDOW_PARTS_VERSION: u32 = 2;
 
 /// Adds what the first release of schema 1 lacked. It can be repeated.
 const PRIMARY_KEYS: &str = include_str!("../migrations/primary_keys.sql");
@@ -126,7 +120,7 @@ pub(crate) async fn prepare(
         keys.follow(stored)?;
     }
     let (found, needed) = (info.version, version_of(STEPS));
-    if needs_migration(found, needed) {
+    if found < needed {
         if !may_migrate {
             return Err(OpenError::SchemaTooOld { found, needed });
         }
@@ -182,8 +176,12 @@ fn reject_import(key_id: &str) -> Result<(), OpenError> {
 pub(crate) async fn upgrade(database: &Database, steps: &[Step]) -> Result<Migration, OpenError> {
     let latest = version_of(steps);
     let from = inspect(database, steps).await?.version;
-    if !needs_migration(from, latest) {
+    if from >= latest {
         return Ok(Migration { from, to: from });
+    }
+    if from > 0 {
+        // Only a published table needs its key for the update below. The callers report a failure.
+        add_primary_keys(database).await.ok();
     }
     let mut transaction = database.begin(Vec::new()).await?;
     transaction.run_script(PREPARE, MIGRATION_TIMEOUT).await?;
@@ -212,35 +210,13 @@ pub(crate) async fn upgrade(database: &Database, steps: &[Step]) -> Result<Migra
     })
 }
 
-/// Returns whether a database of version `found` lacks a step that is not deferred.
-const fn needs_migration(found: u32, latest: u32) -> bool {
-    let lacks_only_deferred = latest == WINDOW_PARTS_VERSION && found + 1 == latest;
-    found < latest && !lacks_only_deferred
-}
-
-/// Applies the deferred step, after which releases that ignore window parts refuse the database.
-pub(crate) fn allow_window_parts_statement() -> Statement<'static> {
-    sql("UPDATE parallax.schema_info SET version = $1, oldest_program = $1 WHERE version < $1")
-        .bind(WINDOW_PARTS_VERSION)
-}
-
-/// Allows the parts of latency windows in the database. Release 0.5.0 then refuses to start.
+/// Returns whether a coordinator had used the database before its migration from schema 1.
 ///
 /// # Errors
 /// Fails if the database does.
-pub async fn allow_window_parts(store: &PostgresStore) -> Result<(), StoreError> {
-    let statements = vec![allow_window_parts_statement()];
-    store.shared.database.write(Vec::new(), statements).await?;
-    Ok(())
-}
-
-/// Returns whether the database may hold the parts of latency windows.
-///
-/// # Errors
-/// Fails if the database does.
-pub async fn allows_window_parts(store: &PostgresStore) -> Result<bool, StoreError> {
-    let version: u32 = store.read(read_info()).await?.number(0)?;
-    Ok(version >= WINDOW_PARTS_VERSION)
+pub async fn was_used_with_schema_1(store: &PostgresStore) -> Result<bool, StoreError> {
+    let find = sql("SELECT FROM parallax.counters WHERE name = 'used with schema 1'");
+    Ok(!store.read(find).await?.is_empty())
 }
 
 fn version_of(steps: &[Step]) -> u32 {

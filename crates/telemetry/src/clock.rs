@@ -2,7 +2,7 @@
 //! as an argument and I/O code reads from `tokio::time::Instant::now()`.
 
 use std::cell::Cell;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rustix::time::{ClockId, clock_gettime};
 
@@ -41,6 +41,13 @@ pub fn wall() -> jiff::Timestamp {
         Some(clock) => clock.wall_at_origin + clock.origin.elapsed(),
         None => system(),
     }
+}
+
+/// Returns [`wall`] for libraries that take the standard type.
+#[must_use]
+pub fn wall_as_system_time() -> SystemTime {
+    // On Unix, the standard type can hold every timestamp.
+    SystemTime::try_from(wall()).unwrap_or(SystemTime::UNIX_EPOCH)
 }
 
 /// Returns the operating system's wall-clock time, even in a simulation.

@@ -170,7 +170,7 @@ impl Tracer {
 
     /// Returns the path as far as it is known.
     #[must_use]
-    pub fn into_trace(mut self, now: Instant) -> Trace {
+    pub(crate) fn into_trace(mut self, now: Instant) -> Trace {
         let (_, end, by) = self.end.unwrap_or((0, TraceEnd::Silent, None));
         if let Some((hop, ..)) = self.end {
             // Discard replies from beyond the end. They belong to packets that were already in

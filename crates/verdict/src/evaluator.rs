@@ -206,12 +206,6 @@ impl Evaluator {
         self.suspicion().map(|suspicion| suspicion.since)
     }
 
-    /// Returns whether the target responded to any probe that started at or after `since`.
-    #[must_use]
-    pub fn is_answered_since(&self, since: Ms) -> bool {
-        self.answered_at().is_some_and(|at| at >= since)
-    }
-
     /// Returns when the latest probe started to which the target responded, among the agents'
     /// current votes.
     #[must_use]
@@ -255,12 +249,12 @@ impl Evaluator {
     }
 
     /// Returns the next change in an agent's agreement with the others, as (agent, agreement, time).
-    pub fn poll_stance(&mut self) -> Option<(String, Agreement, Ms)> {
+    pub(crate) fn poll_stance(&mut self) -> Option<(String, Agreement, Ms)> {
         self.mesh_report.queue.pop()
     }
 
     /// Returns the recent periods in which a quorum failed, oldest first.
-    pub fn flaps(&self) -> impl Iterator<Item = &Flap> {
+    pub(crate) fn flaps(&self) -> impl Iterator<Item = &Flap> {
         self.memory.flaps.past.iter()
     }
 

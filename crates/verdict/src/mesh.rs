@@ -269,7 +269,7 @@ impl Mesh {
     ///
     /// Callers must report only changes, and must report `Agrees` before an `Alone*` agreement that
     /// follows `Silent`. [`Evaluator::tell`](crate::Evaluator::tell) does this.
-    pub fn handle_stance(
+    pub(crate) fn handle_stance(
         &mut self,
         agent: &str,
         target: &str,
@@ -295,7 +295,7 @@ impl Mesh {
     /// Returns whether an agent's failure may trigger confirmations before its self-test arrives.
     /// It may not if the agent is faulty or has a pending failure at another hosting provider.
     #[must_use]
-    pub fn may_suspect(&self, agent: &str, hosting: &str, now: Ms) -> bool {
+    pub(crate) fn may_suspect(&self, agent: &str, hosting: &str, now: Ms) -> bool {
         self.members.get(agent).is_some_and(|member| {
             let elsewhere = |(other, time): &(String, Ms)| {
                 other != hosting && now.saturating_sub(*time) <= SELF_TEST_TIMEOUT

@@ -32,7 +32,7 @@ use matching::{UNMATCHED, augment};
 pub type Set = u64;
 
 /// Maximum number of agents in a panel.
-pub const MAX_WITNESSES: usize = 64;
+pub(crate) const MAX_WITNESSES: usize = 64;
 /// Maximum number of shared domains per panel. Each is one bit of a mask.
 const MAX_SHARED: usize = 64;
 /// Number of cached results of [`Panel::independent_in`].

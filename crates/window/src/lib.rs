@@ -37,14 +37,14 @@ use std::time::Duration;
 /// A window closes when its first sample reaches this age.
 pub const MAX_AGE: Duration = Duration::from_secs(300);
 /// Replaces [`MAX_AGE`] for a monitor's first windows, so that a new monitor shows data quickly.
-pub const FIRST_AGE: Duration = Duration::from_secs(30);
+pub(crate) const FIRST_AGE: Duration = Duration::from_secs(30);
 /// A window closes when it has this many samples.
 pub const MAX_SAMPLES: usize = 32;
 /// A window with at most this many samples is sent as raw values, which are smaller than a
 /// histogram.
 pub const MAX_SPARSE: usize = 16;
 /// The lowest recorded latency in microseconds. Lower values are clamped to it.
-pub const LOWEST_US: u64 = 1;
+pub(crate) const LOWEST_US: u64 = 1;
 /// The highest recorded latency in microseconds. Higher values are clamped to it.
 pub const HIGHEST_US: u64 = 120_000_000;
 /// The number of significant decimal digits in a window's histogram.

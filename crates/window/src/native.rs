@@ -24,7 +24,7 @@ impl Native {
     const FINEST_SCHEMA: i32 = 5;
     /// Maximum number of buckets. Multi-tenant metric stores reduce histograms to this many by
     /// default.
-    pub const MOST_BUCKETS: usize = 160;
+    pub(crate) const MOST_BUCKETS: usize = 160;
     /// The upper bound of the zero bucket in seconds. This is the lowest recorded latency, to which
     /// all lower ones are clamped.
     pub const ZERO_THRESHOLD: f64 = 1e-6;

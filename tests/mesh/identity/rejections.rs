@@ -314,7 +314,7 @@ impl Signer {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         params.serial_number = Some(SerialNumber::from_slice(&[1; 16]));
         let day = |n: i32| {
-            let now = std::time::SystemTime::from(telemetry::clock::wall());
+            let now = telemetry::clock::wall_as_system_time();
             let time = std::time::Duration::from_secs(86_400) * n.unsigned_abs();
             if n < 0 { now - time } else { now + time }
         };

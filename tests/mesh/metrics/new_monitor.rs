@@ -31,10 +31,7 @@ async fn new_monitor_exposes_latency_and_certificate_expiry_early() {
     let region = coordinator.until_region("docs", "eu", is_known).await;
     let expires_at = region["certificate_ends_at"].as_str().unwrap();
     let expires_at: jiff::Timestamp = expires_at.parse().unwrap();
-    let days = (expires_at - telemetry::clock::wall())
-        .total(jiff::Unit::Hour)
-        .unwrap()
-        / 24.0;
+    let days = (expires_at - telemetry::clock::wall()).as_secs_f64() / 86_400.0;
     assert!((2.9..3.1).contains(&days), "{days} days");
     let labels = "{monitor=\"docs\",region=\"eu\"}";
     let series = format!("parallax_probe_tls_cert_expiry_timestamp_seconds{labels}");

@@ -62,7 +62,7 @@ async fn answer_traces(member: &Member) {
     let (requests, mut responses) = member
         .connect_with(v1::WatchHello {
             traces: true,
-            ..Default::default()
+            ..support::member::hello()
         })
         .await;
     tokio::spawn(async move {

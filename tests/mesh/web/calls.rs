@@ -68,17 +68,6 @@ async fn an_edit_replaces_a_call_and_keeps_its_other_fields() {
 }
 
 #[tokio::test]
-async fn selected_tools_are_counted_first() {
-    let (_coordinator, browser) = start().await;
-    let names = Vec::from_iter((0..5_500).map(|n| n.to_string()));
-    let mut form = vec![URL];
-    form.extend(names.iter().map(|it| ("calls", it.as_str())));
-    let response = browser.post("/ui/add", &form).await;
-    assert_eq!(response.status, 422);
-    assert!(response.body.contains("Select at most 16 tools"));
-}
-
-#[tokio::test]
 async fn regions_timeouts_and_assertions_are_saved_and_shown_again() {
     let (coordinator, browser) = start().await;
     let other = json!({ "path": "$.structuredContent", "exists": true });
@@ -96,7 +85,7 @@ async fn regions_timeouts_and_assertions_are_saved_and_shown_again() {
     )
     .await;
     assert_eq!(edit(&browser, &[("regions", "eu")]).await.0, 303);
-    // A form of an older release has none of these fields.
+    // A form without these fields does not change them.
     let page = browser.page(PATH).await;
     assert!(
         page.contains(r#"name="regions" value="eu" checked"#),

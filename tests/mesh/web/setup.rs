@@ -102,7 +102,6 @@ async fn each_kind_of_credential_replaces_the_last_and_other_fields_stay() {
         let form = [
             URL,
             hidden(&page, "generation"),
-            ("calls", "t"),
             ("credential", kind),
             ("header", "X-API-Key"),
             ("value", SECRET),

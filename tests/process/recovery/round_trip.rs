@@ -179,7 +179,7 @@ async fn definitions_at_the_limits_are_refused_or_survive_unchanged() {
     }
     rig.start_coordinator(&[]).await;
     for file in ["all.yaml", "all.json", "all.toml"] {
-        let printed = rig.parallax(&format!("export --file {file}")).await;
+        let printed = rig.parallax(&format!("export --output {file}")).await;
         assert!(!printed.contains("omitted"), "{printed}");
         let printed = rig.parallax(&format!("apply {file}")).await;
         assert!(

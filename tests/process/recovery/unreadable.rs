@@ -63,7 +63,7 @@ async fn assert_reported_until_repaired(rig: &Rig) {
     .await;
     assert!(rig.parallax("monitor list").await.contains("depth-120"));
     assert!(
-        rig.parallax("export --file all.yaml")
+        rig.parallax("export --output all.yaml")
             .await
             .contains("omitted depth-120")
     );

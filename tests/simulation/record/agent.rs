@@ -173,10 +173,9 @@ impl Agent {
 
         let (watch_requests, requests) = mpsc::channel(1);
         let message = Some(watch_request::Message::Hello(v1::WatchHello {
-            protocol_version: rpc::PROTOCOL_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
             boot_id: self.boot_id(self.boot),
-            ..Default::default()
+            ..support::member::hello()
         }));
         watch_requests
             .try_send(v1::WatchRequest { message })
@@ -220,7 +219,6 @@ impl Agent {
                 end_seq: Some(self.spool.records.len() as u64),
             }],
             references: CANARIES.map(str::to_owned).to_vec(),
-            ..Default::default()
         }
     }
 

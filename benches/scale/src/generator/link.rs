@@ -130,10 +130,10 @@ async fn watch(channel: Channel, agent: &Mutex<Agent>, opened: &Notify) -> anyho
         requests.send(v1::WatchRequest { message }).await
     };
     let hello = v1::WatchHello {
-        protocol_version: PROTOCOL_VERSION,
         agent_version: VERSION.to_owned(),
         boot_id: BOOT_ID.to_owned(),
-        ..Default::default()
+        // A generated agent decrypts no credential, so any key will do.
+        ..rpc::watch_hello(&[9; 32])
     };
     send(watch_request::Message::Hello(hello)).await?;
     let mut client = ScheduleServiceClient::new(channel);

@@ -42,7 +42,7 @@ impl Core {
                 self.flush(true);
                 self.handle_next_event(inbox, now() + RETRY_DELAY).await;
             }
-            self.windows.recorder.close_all();
+            self.windows.close_all();
             self.spool_windows();
             while self.spool.len() + self.spool.gaps() > 0 {
                 self.persist(now());

@@ -41,7 +41,7 @@ impl Core {
     }
 
     pub(super) fn spool_windows(&mut self) {
-        for (lane, record) in self.windows.take_records() {
+        for (lane, record) in record::take_records(&mut self.windows) {
             self.spool(lane, record, false);
         }
     }
@@ -137,7 +137,7 @@ impl Core {
         self.stream.reset();
         // The outcomes behind the open windows were renumbered or left on disk, so clear the
         // windows' sequence ranges.
-        for (lane, record) in self.windows.take_unnumbered_records() {
+        for (lane, record) in record::take_unnumbered_records(&mut self.windows) {
             self.spool(lane, record, false);
         }
         self.stream.reconnect(&self.spool);

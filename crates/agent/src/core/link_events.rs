@@ -69,7 +69,6 @@ impl Core {
 
     /// Starts uploading records on a newly opened report stream.
     pub(super) fn open(&mut self, stream: OpenedStream) {
-        self.windows.handle_opened(&stream.opened);
         self.memory.handle_opened();
         self.stream.open(stream, &mut self.spool, now());
     }
@@ -142,7 +141,7 @@ impl Core {
             self.schedule.items.insert(item);
             return;
         }
-        self.windows.recorder.close_monitor(&item.monitor);
+        self.windows.close_monitor(&item.monitor);
         if !same_generation {
             // The target may have changed, so its last checks no longer apply.
             self.memory.unusual.reset(&item.monitor);
@@ -216,7 +215,7 @@ impl Core {
     pub(super) fn remove(&mut self, monitors: &[String]) {
         for monitor in monitors {
             // Close and spool the monitor's latency windows before removing it.
-            self.windows.recorder.close_monitor(monitor);
+            self.windows.close_monitor(monitor);
             self.spool_windows();
             self.schedule.remove(monitor, self.persistence.disk());
             self.memory.remove(monitor);

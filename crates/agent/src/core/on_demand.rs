@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dial::LocalFailures;
-use model::{Reason, Report, TrialTools, Usage, is_old_revision, name_read_only_tools};
+use model::{Reason, Report, TrialTools, Usage, is_old_revision};
 use probe::{Surveyed, Template, run_with};
 use rpc::convert::ConvertError;
 use rpc::v1::on_demand_result::Result as Reply;
@@ -186,7 +186,6 @@ impl Core {
             crate::probe_proxy::add_hint(&mut report);
             let mut offered = TrialTools::default();
             if let Some(mcp::Listing::Whole { tools, .. }) = &survey.listing {
-                name_read_only_tools(&mut report, tools);
                 offered = TrialTools::new(tools);
             }
             offered.call_results = readings.results.previews();

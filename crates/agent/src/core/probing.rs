@@ -356,7 +356,7 @@ impl Core {
         // One timestamp gives the monitor's new windows the same deadline.
         let at = now();
         for (series, us) in record::latencies(&item.monitor, report) {
-            self.windows.recorder.record(&series, us, seq, at);
+            self.windows.record(&series, us, seq, at);
         }
         self.spool_windows();
     }

@@ -11,6 +11,7 @@ use std::path::Path;
 
 use model::monitor::LANES as LANE_COUNT;
 use prost::Message as _;
+use redb::ReadableTable as _;
 use redb::{Database, ReadableDatabase as _};
 use xxhash_rust::xxh3::xxh3_64;
 

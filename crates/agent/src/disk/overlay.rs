@@ -8,6 +8,7 @@ use std::io::Error;
 use std::os::unix::fs::FileExt as _;
 
 use parking_lot::Mutex;
+use redb::BackendError;
 
 /// Granularity of the in-memory copies.
 const PAGE_BYTES: usize = 4096;
@@ -70,14 +71,14 @@ fn parts(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize)> {
 }
 
 impl redb::StorageBackend for OverlayFile {
-    fn len(&self) -> Result<u64, Error> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.state.lock().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), Error> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let state = self.state.lock();
         if offset.saturating_add(out.len() as u64) > state.len {
-            return Err(std::io::ErrorKind::UnexpectedEof.into());
+            return Err(Error::from(std::io::ErrorKind::UnexpectedEof).into());
         }
         let mut rest = out;
         for (number, within, count) in parts(offset, rest.len()) {
@@ -89,7 +90,7 @@ impl redb::StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> Result<(), Error> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut state = self.state.lock();
         if len < state.len {
             let last = len / PAGE_BYTES as u64;
@@ -103,11 +104,11 @@ impl redb::StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> Result<(), Error> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), Error> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut state = self.state.lock();
         let mut rest = data;
         for (number, within, count) in parts(offset, data.len()) {

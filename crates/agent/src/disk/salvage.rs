@@ -45,7 +45,8 @@ pub(super) fn open_verified(path: &Path) -> Result<Guarded, Error> {
 
 fn copy(source: &Database, path: &Path) -> Result<Guarded, Error> {
     let read = source.begin_read()?;
-    let format = read.open_table(NUMBERS)?.get(FORMAT)?;
+    let numbers = read.open_table(NUMBERS)?;
+    let format = numbers.get(FORMAT)?;
     if format.map(|format| format.value()) != Some(CURRENT_FORMAT) {
         return Err(Error::Corrupted(
             "the tables have another format".to_owned(),

@@ -1,13 +1,13 @@
 //! A simulated in-memory disk with realistic failure modes, and a synchronous version of the disk
 //! thread. Used by the simulation and the fuzz targets.
 
-use std::io::{Error, ErrorKind, Result};
+use std::io::{Error, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
 use delivery::Span;
 use parking_lot::{Mutex, MutexGuard};
-use redb::{Builder, StorageBackend};
+use redb::{BackendError, Builder, StorageBackend};
 use vault::Key;
 
 use super::{DiskEvent, Request, State, Worker, layout, sent};
@@ -97,7 +97,7 @@ struct Handle {
 }
 
 impl Handle {
-    fn image(&self) -> Result<MutexGuard<'_, Image>> {
+    fn image(&self) -> Result<MutexGuard<'_, Image>, Error> {
         let image = self.medium.lock();
         if image.generation == self.generation {
             Ok(image)
@@ -106,7 +106,7 @@ impl Handle {
         }
     }
 
-    fn writable(&self) -> Result<MutexGuard<'_, Image>> {
+    fn writable(&self) -> Result<MutexGuard<'_, Image>, Error> {
         let image = self.image()?;
         if image.is_full {
             return Err(ErrorKind::StorageFull.into());
@@ -115,23 +115,23 @@ impl Handle {
     }
 }
 
-fn index(at: u64) -> Result<usize> {
+fn index(at: u64) -> Result<usize, Error> {
     usize::try_from(at).map_err(|_| ErrorKind::InvalidInput.into())
 }
 
 impl StorageBackend for Handle {
-    fn len(&self) -> Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.image()?.bytes.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let (image, at) = (self.image()?, index(offset)?);
         let stored = image.bytes.get(at..at + out.len());
-        out.copy_from_slice(stored.ok_or(ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(stored.ok_or(Error::from(ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let (mut image, len) = (self.writable()?, index(len)?);
         if len < image.bytes.len() {
             let before = image.bytes.split_off(len);
@@ -146,15 +146,17 @@ impl StorageBackend for Handle {
         Ok(())
     }
 
-    fn sync_data(&self) -> Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.writable()?.unsynced.clear();
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let (mut image, at) = (self.writable()?, index(offset)?);
         let before = image.bytes.get(at..at + data.len());
-        let before = before.ok_or(ErrorKind::UnexpectedEof)?.to_vec();
+        let before = before
+            .ok_or(Error::from(ErrorKind::UnexpectedEof))?
+            .to_vec();
         image.put(at, data);
         image.unsynced.push(Write {
             at,
@@ -170,16 +172,13 @@ pub(crate) struct SyncDisk(Worker);
 
 impl SyncDisk {
     /// Opens the database on a simulated disk. The encryption key is stored in `folder`.
-    pub(crate) fn open(
-        medium: &Medium,
-        folder: &Path,
-    ) -> std::result::Result<(Self, State), String> {
+    pub(crate) fn open(medium: &Medium, folder: &Path) -> Result<(Self, State), String> {
         let key = Key::open_or_create(&folder.join("state.key"));
         let key = key.map_err(|error| error.to_string())?;
         Self::read(medium, key).map_err(|error| error.to_string())
     }
 
-    fn read(medium: &Medium, key: Key) -> std::result::Result<(Self, State), redb::Error> {
+    fn read(medium: &Medium, key: Key) -> Result<(Self, State), redb::Error> {
         let generation = medium.lock().generation;
         let open = Handle {
             medium: medium.clone(),
@@ -206,7 +205,7 @@ impl SyncDisk {
         &self,
         changes: Vec<(Ticket, Change)>,
         spool: Option<(u64, u64)>,
-    ) -> std::result::Result<Vec<DiskEvent>, String> {
+    ) -> Result<Vec<DiskEvent>, String> {
         let changes = changes.into_iter();
         let changes = changes.map(|(ticket, change)| Request::Change(ticket, change));
         let requests = changes
@@ -216,12 +215,7 @@ impl SyncDisk {
     }
 
     /// Reads records for sending.
-    pub(crate) fn load(
-        &self,
-        id: LoadId,
-        lane: u16,
-        span: Span,
-    ) -> std::result::Result<DiskEvent, String> {
+    pub(crate) fn load(&self, id: LoadId, lane: u16, span: Span) -> Result<DiskEvent, String> {
         let records = self.0.load(lane, span);
         let records = records.map_err(|error| error.to_string())?;
         Ok(DiskEvent::Loaded { id, records })

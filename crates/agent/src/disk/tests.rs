@@ -441,25 +441,25 @@ struct FillingDisk {
 }
 
 impl redb::StorageBackend for FillingDisk {
-    fn len(&self) -> Result<u64, std::io::Error> {
+    fn len(&self) -> Result<u64, redb::BackendError> {
         self.inner.len()
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), std::io::Error> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), redb::BackendError> {
         self.inner.read(offset, out)
     }
-    fn set_len(&self, len: u64) -> Result<(), std::io::Error> {
+    fn set_len(&self, len: u64) -> Result<(), redb::BackendError> {
         self.inner.set_len(len)
     }
-    fn sync_data(&self) -> Result<(), std::io::Error> {
+    fn sync_data(&self) -> Result<(), redb::BackendError> {
         self.inner.sync_data()
     }
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), std::io::Error> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), redb::BackendError> {
         let len = i64::try_from(data.len()).unwrap();
         let bytes_left = self
             .bytes_left
             .fetch_sub(len, std::sync::atomic::Ordering::SeqCst);
         if bytes_left < len {
-            return Err(std::io::Error::from(std::io::ErrorKind::StorageFull));
+            return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
         }
         self.inner.write(offset, data)
     }

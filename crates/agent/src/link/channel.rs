@@ -144,7 +144,7 @@ fn explain_handshake(error: &std::io::Error) -> String {
         )
     );
     let hint = if is_foreign {
-        "; a proxy may be terminating TLS, but the agents' port needs TCP passthrough. Or this is an older coordinator's API port, or another mesh"
+        "; a proxy may be terminating TLS, but the agents' port needs TCP passthrough. Or this is another mesh"
     } else {
         ""
     };

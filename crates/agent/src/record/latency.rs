@@ -37,46 +37,25 @@ pub(crate) fn latencies(monitor: &str, report: &Report) -> Vec<(Series, u64)> {
     all
 }
 
-/// An agent's latency windows, and the form in which the coordinator accepts them.
-#[derive(Debug, Default)]
-pub(crate) struct LatencyWindows {
-    pub(crate) recorder: Recorder,
-    /// Whether the coordinator accepted parts when it last opened a report stream.
-    uses_parts: bool,
+/// Removes the closed windows, and returns their records, each with its lane.
+pub(crate) fn take_records(recorder: &mut Recorder) -> Vec<(u16, v1::Record)> {
+    records(std::iter::from_fn(|| recorder.poll_closed()))
 }
 
-impl LatencyWindows {
-    pub(crate) const fn handle_opened(&mut self, opened: &v1::ReportOpened) {
-        self.uses_parts = opened.accepts_window_parts;
-    }
-
-    /// Removes the closed windows, and returns their records, each with its lane.
-    pub(crate) fn take_records(&mut self) -> Vec<(u16, v1::Record)> {
-        let closed = std::iter::from_fn(|| self.recorder.poll_closed());
-        records(closed, self.uses_parts)
-    }
-
-    /// Like [`Self::take_records`], but closes all windows first and clears their sequence numbers.
-    pub(crate) fn take_unnumbered_records(&mut self) -> Vec<(u16, v1::Record)> {
-        self.recorder.close_all();
-        let closed = std::iter::from_fn(|| self.recorder.poll_closed());
-        let cleared = closed.map(|window| Closed {
-            first_seq: 0,
-            end_seq: 0,
-            ..window
-        });
-        records(cleared, self.uses_parts)
-    }
+/// Like [`take_records`], but closes all windows first and clears their sequence numbers.
+pub(crate) fn take_unnumbered_records(recorder: &mut Recorder) -> Vec<(u16, v1::Record)> {
+    recorder.close_all();
+    let closed = std::iter::from_fn(|| recorder.poll_closed());
+    records(closed.map(|window| Closed {
+        first_seq: 0,
+        end_seq: 0,
+        ..window
+    }))
 }
 
-/// Builds the records of closed windows. If `use_parts` is set, those of a monitor share a record.
-fn records(closed: impl Iterator<Item = Closed>, use_parts: bool) -> Vec<(u16, v1::Record)> {
-    let separate = closed.map(window);
-    let windows = if use_parts {
-        combine_windows(separate)
-    } else {
-        separate.collect()
-    };
+/// Builds the records of closed windows. Those of one monitor share a record.
+fn records(closed: impl Iterator<Item = Closed>) -> Vec<(u16, v1::Record)> {
+    let windows = combine_windows(closed.map(window));
     let records = windows.into_iter().filter_map(|window| {
         // The lane is derived from the monitor ID, so this also works for a removed monitor.
         let monitor: model::MonitorId = window.monitor_id.parse().ok()?;

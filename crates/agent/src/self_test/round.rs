@@ -51,7 +51,7 @@ impl Round {
     }
 
     /// Returns the result for the attestation of `failure`. If a slow resolver could explain that
-    /// failure, slow lookups fail their canaries, because older coordinators know no other sign.
+    /// failure, slow lookups fail their canaries.
     pub(super) const fn masks_for(&self, failure: &Failure) -> Masks {
         let mut masks = self.masks();
         if failure.may_be_resolver_fault {

@@ -73,8 +73,8 @@ impl Detector for NetworkDetector {
     }
 }
 
-/// Returns a warning about paths that a verdict has opened, as up to release 0.5.0. Verdicts continue
-/// that warning until it ends.
+/// Returns a warning about paths that a verdict has opened. Only a stored incident of 0.5.0 or earlier
+/// has one, and verdicts continue it until it ends.
 pub(crate) fn path_warning<'a>(engine: &'a Engine, monitor: &str) -> Option<&'a Details> {
     let details = engine.failing_details(&Topic::Monitor(monitor, Concern::Verdict).subject())?;
     is_path(details.reason.as_deref(), details.scope.as_deref()).then_some(details)

@@ -71,10 +71,7 @@ impl Tracker {
             availability.signal = Signal::Unknown;
         }
         // The verdict only summarises findings, which have their own warnings. They do not explain a lockout.
-        if is_path_finding(&transition.evidence)
-            && assessment.lockout().is_none()
-            && facts.lists_findings(name)
-        {
+        if is_path_finding(&transition.evidence) && assessment.lockout().is_none() {
             match path_warning(&self.engine, name) {
                 None => availability.signal = Signal::Clear,
                 Some(old) if old.reason != transition.reason => {

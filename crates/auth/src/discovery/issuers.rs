@@ -21,7 +21,7 @@ pub(super) fn issuer_url(issuer: &str) -> Option<Url> {
 impl Discovery {
     /// Restricts the result to one issuer, at any position in the target's list.
     #[must_use]
-    pub fn pinned_to(self, pinned: Option<String>) -> Self {
+    pub(crate) fn pinned_to(self, pinned: Option<String>) -> Self {
         Self { pinned, ..self }
     }
 

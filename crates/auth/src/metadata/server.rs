@@ -110,7 +110,7 @@ impl ServerMetadata {
     /// Returns `true` if the server supports the authorization code grant. That is the default if
     /// it lists no grant types (RFC 8414 §2).
     #[must_use]
-    pub fn has_user_flow(&self) -> bool {
+    pub(crate) fn has_user_flow(&self) -> bool {
         let grants = self.grant_types.as_ref();
         grants.is_none_or(|grants| grants.iter().any(|grant| grant == "authorization_code"))
     }

@@ -8,14 +8,12 @@ use crate::token::Refusal;
 
 impl Renewal {
     /// Returns the upstream failures since the latest token. Persist them with each record.
-    #[doc(hidden)]
     #[must_use]
     pub const fn upstream_failure(&self) -> Option<&Trouble> {
         self.upstream_failure.as_ref()
     }
 
     /// Resumes the retries of a persisted [`Self::upstream_failure`] at once, with their former deadline.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_upstream_failure(mut self, failure: Option<Trouble>, now: Ms) -> Self {
         if failure.is_some() && self.can_request() {
@@ -29,7 +27,6 @@ impl Renewal {
 
     /// Like [`Self::handle_refusal`], for an upstream failure. The refusal is final once such failures
     /// have lasted an hour.
-    #[doc(hidden)]
     pub fn handle_upstream_failure(&mut self, refusal: Refusal, now: Ms) {
         if !self.is_user || refusal.refresh.is_some() || !matches!(self.phase, Phase::Requesting) {
             return self.handle_refusal(refusal, now);

@@ -50,7 +50,7 @@ impl Filter {
         }
     }
 
-    /// Applies the filter again, because an older coordinator ignores it.
+    /// Applies the filter again, so that a proxy that drops the query cannot widen a deletion.
     fn matches(&self, listed: &Listed) -> bool {
         let labels = &listed.raw["spec"]["labels"];
         let has_label = |label: &String| match label.split_once('=') {

@@ -184,14 +184,10 @@ async fn list(output: DataFormat, api: &Options) -> Result<(), Error> {
             join(&detail.outdated, ", ")
         ));
     }
-    if !output.is_json() {
-        let notes = [
-            addresses::other_addresses(&detail),
-            addresses::unknown_addresses(&detail),
-        ];
-        for note in notes.into_iter().flatten() {
-            style::eprint(&format!("{note}\n"));
-        }
+    if !output.is_json()
+        && let Some(note) = addresses::other_addresses(&detail)
+    {
+        style::eprint(&format!("{note}\n"));
     }
     output.explain_empty(
         detail.list.agents.is_empty(),

@@ -211,13 +211,10 @@ async fn log_in(args: &LoginArgs) -> Result<(), Error> {
                 problem: "these options begin a new login, which does not keep the previous client and scope; also pass the monitor's URL, or omit them".to_owned(),
             });
         }
-        if let Some(saved) =
-            again::log_in(&args.api, recipient.id(), &browser, args.scope.clone()).await?
-        {
-            args.flow
-                .report_saved(&saved.issuer, saved.is_renewable, &recipient.destination());
-            return Ok(());
-        }
+        let saved = again::log_in(&args.api, recipient.id(), &browser, args.scope.clone()).await?;
+        args.flow
+            .report_saved(&saved.issuer, saved.is_renewable, &recipient.destination());
+        return Ok(());
     }
 
     let tokens = args

@@ -16,7 +16,6 @@ pub(crate) struct ChecksArgs {
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Format {
     /// One row per check.
-    #[value(alias = "text")]
     Table,
     /// A JSON array.
     Json,

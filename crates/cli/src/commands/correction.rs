@@ -36,7 +36,7 @@ enum Command {
         api: Options,
     },
     /// Withdraw a correction, which restores the earlier figures
-    #[command(visible_alias = "rm", aliases = ["cancel", "delete"])]
+    #[command(visible_alias = "rm")]
     Withdraw {
         /// Its ID, as `list` shows it
         id: String,

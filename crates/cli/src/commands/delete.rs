@@ -16,13 +16,7 @@ pub(crate) struct DeleteArgs {
     #[arg(required_unless_present = "label", value_name = "MONITOR")]
     monitors: Vec<String>,
     /// Select the monitors that have this label. NAME alone matches any value. Repeatable
-    #[arg(
-        long,
-        short,
-        alias = "with-label",
-        value_name = "NAME=VALUE",
-        conflicts_with = "monitors"
-    )]
+    #[arg(long, short, value_name = "NAME=VALUE", conflicts_with = "monitors")]
     label: Vec<String>,
     /// Delete without asking. Without a terminal, only --label needs this
     #[arg(long, short)]
@@ -36,7 +30,7 @@ pub(crate) struct DeleteArgs {
     api: Options,
 }
 
-/// Reads a list, unless the key may not or the coordinator is too old to have it.
+/// Reads a list, unless the key may not.
 pub(super) async fn list<T: serde::de::DeserializeOwned>(
     api: &Options,
     kind: resource::Kind,

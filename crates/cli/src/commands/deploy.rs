@@ -297,37 +297,26 @@ async fn show(args: ShowArgs) -> Result<(), Error> {
     let shown = format!(
         "{heading}{}{}\n{}",
         crate::table::columns(&fields),
-        overview(gates.as_deref().unwrap_or_default()),
+        overview(&gates),
         table(&rows)
     );
     let mut document: Value = response.parse()?;
-    if let Some(gates) = gates {
-        document["decision"] = json!((!gates.is_empty()).then(|| overall(&gates)));
-        document["gates"] = json!(gates);
-    }
+    document["decision"] = json!((!gates.is_empty()).then(|| overall(&gates)));
+    document["gates"] = json!(gates);
     Ok(args.output.print(&document, &shown)?)
 }
 
-/// Returns all gates of a deploy with the worst first, or `None` if the coordinator is too old to
-/// list them.
-async fn gates_of(api: &Options, deploy: u64) -> Result<Option<Vec<GateDetail>>, Error> {
+/// Returns all gates of a deploy with the worst first.
+async fn gates_of(api: &Options, deploy: u64) -> Result<Vec<GateDetail>, Error> {
     let mut gates = Vec::new();
     let mut after = String::new();
     loop {
         let request = Request::get(&format!("/api/v1/gates?deploy={deploy}{after}"));
-        let page: GateDetailList = match api.call(&request).await {
-            Err(Error::Refused { status, .. }) if status.as_u16() == 400 => {
-                style::eprint(
-                    "this coordinator cannot list a deploy's gates; use `parallax gate list`\n",
-                );
-                return Ok(None);
-            }
-            page => page?,
-        };
+        let page: GateDetailList = api.call(&request).await?;
         gates.extend(page.gates);
         match page.next_after {
             Some(id) => after = format!("&after={id}"),
-            None => return Ok(Some(worst_first(&gates))),
+            None => return Ok(worst_first(&gates)),
         }
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct ExportArgs {
     #[arg(long, value_name = "WHEN", requires = "monitor")]
     until: Option<TimeArg>,
     /// Output file [default: stdout]. An existing file is replaced only when the export is complete
-    #[arg(long, value_name = "FILE", alias = "file")]
+    #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Output format. The extension .csv or .parquet of --output replaces the default [default:
     /// ndjson]

@@ -29,7 +29,7 @@ pub(crate) struct MaintenanceArgs {
     #[arg(long, short, value_name = "NAME=VALUE", value_parser = super::token::label)]
     label: Vec<(String, String)>,
     /// Start of the window, such as 2026-12-24T22:00Z [default: now]
-    #[arg(long, visible_alias = "start", alias = "at", value_name = "WHEN")]
+    #[arg(long, visible_alias = "start", value_name = "WHEN")]
     from: Option<String>,
     /// Duration of the window, such as 30m (at most 24h)
     #[arg(long = "for", value_name = "TIME", value_parser = length)]
@@ -60,7 +60,7 @@ pub(crate) struct MaintenanceArgs {
     #[arg(long)]
     reason: Option<String>,
     /// Text to show on status pages
-    #[arg(long, alias = "public-text", value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT")]
     public: Option<String>,
     #[command(flatten)]
     output: DataFormat,
@@ -181,18 +181,13 @@ async fn start(args: &MaintenanceArgs, monitor: &str) -> Result<(), Error> {
 }
 
 async fn plan(args: &MaintenanceArgs) -> Result<(), Error> {
-    let mut request = json!({
+    let request = json!({
         "monitors": args.monitors, "labels": Value::from_iter(args.label.clone()),
         "from": args.from, "until": args.until, "for": args.duration,
         "reason": args.reason, "public_text": args.public,
+        "repeat": args.repeat, "replaces": args.replace,
         "time_zone": args.time_zone.as_ref().and_then(TimeZone::iana_name),
     });
-    // An older coordinator rejects these fields, even if they are null.
-    for (name, value) in [("repeat", &args.repeat), ("replaces", &args.replace)] {
-        if let Some(value) = value {
-            request[name] = json!(value);
-        }
-    }
     let response = args.api.send(&Request::post(PATH).json(&request)).await?;
     let period: MaintenancePeriod = response.parse()?;
     args.output
@@ -243,7 +238,7 @@ async fn end(args: &MaintenanceArgs) -> Result<(), Error> {
             continue;
         }
         lines += &format!("{}: not in maintenance\n", text(monitor));
-        // An older coordinator does not have the list.
+        // The maintenance has ended, even if this hint cannot be read.
         if let Ok(response) = args
             .api
             .send(&Request::get(&with_query(

@@ -13,7 +13,6 @@ pub(super) mod settings;
 mod trial;
 
 use clap::{Args, Subcommand};
-use http::StatusCode;
 use serde_json::Value;
 
 use super::{delete, maintenance};
@@ -63,13 +62,7 @@ struct PauseArgs {
     #[arg(required_unless_present = "label", value_name = "MONITOR")]
     monitors: Vec<String>,
     /// Select the monitors that have this label. NAME alone matches any value. Repeatable
-    #[arg(
-        long,
-        short,
-        alias = "with-label",
-        value_name = "NAME=VALUE",
-        conflicts_with = "monitors"
-    )]
+    #[arg(long, short, value_name = "NAME=VALUE", conflicts_with = "monitors")]
     label: Vec<String>,
     #[command(flatten)]
     output: DataFormat,
@@ -163,15 +156,7 @@ async fn set_paused(args: &PauseArgs, action: &str, result: &str) -> Result<(), 
     let names = bulk::select(&args.api, &args.monitors, &args.label).await?;
     bulk::for_each(&names, args.output, async |name| {
         let request = Request::post(&monitor_path(name, action));
-        let monitor: Value = match args.api.call(&request).await {
-            Ok(monitor) => monitor,
-            Err(api::Error::Refused { status, kind, .. })
-                if status == StatusCode::NOT_FOUND && kind.ends_with(":not-found") =>
-            {
-                return Err(api::Error::Unsupported("pausing").into());
-            }
-            Err(error) => return Err(error.into()),
-        };
+        let monitor: Value = args.api.call(&request).await?;
         if !args.output.is_json() {
             style::print(&format!("{}: {result}\n", text(name)))?;
         }

@@ -64,7 +64,7 @@ pub(crate) struct ReportArgs {
     #[arg(long, value_name = "ZONE", value_parser = time_zone)]
     time_zone: Option<TimeZone>,
     /// Output format
-    #[arg(long, short, alias = "format", default_value = "text")]
+    #[arg(long, short, default_value = "text")]
     output: Output,
     #[command(flatten)]
     api: Options,

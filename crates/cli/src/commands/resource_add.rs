@@ -59,16 +59,10 @@ pub(crate) struct AddRouteArgs {
     /// Name of the route
     name: String,
     /// Send to these channels
-    #[arg(
-        long,
-        alias = "channels",
-        required = true,
-        value_name = "NAME,…",
-        value_delimiter = ','
-    )]
+    #[arg(long, required = true, value_name = "NAME,…", value_delimiter = ',')]
     channel: Vec<String>,
     /// Only for these monitors
-    #[arg(long, alias = "monitors", value_name = "NAME,…", value_delimiter = ',')]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     monitor: Vec<String>,
     /// Only for monitors with this label. Repeatable
     #[arg(long, short, value_name = "NAME=VALUE", value_parser = super::token::label)]

@@ -10,14 +10,9 @@ use crate::surface::{self, Surface};
 
 /// Returns a digest of the old and new form of each changed tool, and of changed instructions.
 /// Titles and icons count only if they have hidden text, or if nothing else has changed.
+/// The changes that the monitor ignores do not count.
 #[must_use]
-pub fn change_id(old: &Surface, new: &Surface) -> String {
-    change_id_without(old, new, &MonitorOptions::default())
-}
-
-/// Like [`change_id`], without the changes that a monitor ignores.
-#[must_use]
-pub fn change_id_without(old: &Surface, new: &Surface, options: &MonitorOptions) -> String {
+pub fn change_id(old: &Surface, new: &Surface, options: &MonitorOptions) -> String {
     let mut tools = BTreeMap::<&str, [Vec<Value>; 2]>::new();
     for (side, list) in [old, new].into_iter().enumerate() {
         for tool in list.tools() {
@@ -80,6 +75,7 @@ mod tests {
             change_id(
                 &list(&[json!({ "name": "a" }), other.clone()]),
                 &list(&[new, other]),
+                &MonitorOptions::default(),
             )
         };
         assert_eq!(id("b", "x", "A"), id("c", "x", "B"));

@@ -340,7 +340,7 @@ fn ignored_instructions_hide_neither_a_changed_tool_nor_hidden_text() {
     }
 
     // A removed tool stays the same change while the number grows.
-    let id = |text: &str| identity::change_id_without(&old, &with(&[], text), &ignoring);
+    let id = |text: &str| identity::change_id(&old, &with(&[], text), &ignoring);
     assert_eq!(id("Searches 4 notes."), id("Searches 5 notes."));
     assert_ne!(id("Searches 4 notes."), id(&hidden));
 }

@@ -240,7 +240,7 @@ pub(super) async fn erase_record(
     }
     if !state.features.record.erase(&id).await? {
         let detail =
-            format!("there is no record of `{id}`; it was erased, or the name is misspelled");
+            format!("`{id}` has no stored history; it was erased, or the name is misspelled");
         return Err(Problem::new(
             StatusCode::NOT_FOUND,
             "no-such-resource",

@@ -7,7 +7,6 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use jiff::tz::TimeZone;
 use model::TraceId;
-use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
 use store::{EvidenceKey, History as _, Kept, PIECE_MS};
@@ -129,7 +128,7 @@ async fn add_records(
     time: std::ops::Range<u64>,
 ) -> Result<(), Problem> {
     for (_, bytes) in &batch.records {
-        let Ok(record) = v1::Record::decode(&bytes[..]) else {
+        let Ok(record) = rpc::decode_stored(&bytes[..]) else {
             continue;
         };
         let boot = record.other_boot_id;

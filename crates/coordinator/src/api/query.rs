@@ -35,8 +35,6 @@ pub(super) enum QueryRule {
     AllowRepeated,
     /// An empty value of this parameter counts as absent.
     IgnoreEmpty(&'static str),
-    /// The first name is an undocumented synonym of the second.
-    Alias(&'static str, &'static str),
     /// Errors have the problem type `query` instead of `invalid-query`, and call a parameter a
     /// field. Released operations keep that type, because clients match on it.
     ReportAsFields,
@@ -82,12 +80,9 @@ impl QuerySpec {
     }
 
     fn find(&self, name: &str) -> Option<&Parameter> {
-        self.parameters.iter().find(|parameter| {
-            let is_alias = |rule: &QueryRule| {
-                matches!(*rule, QueryRule::Alias(alias, of) if alias == name && of == parameter.name)
-            };
-            parameter.name == name || self.rules.iter().any(is_alias)
-        })
+        self.parameters
+            .iter()
+            .find(|parameter| parameter.name == name)
     }
 
     fn describe_unknown(&self, name: &str) -> String {

@@ -91,7 +91,7 @@ pub(super) async fn build(
         status,
         phases: view.phases,
         p90_ms: view.p90_ms,
-        independent_agents: view.independent_assigned,
+        independent_agents: Some(view.independent_assigned),
         failing_share: view.share.map(failing_share),
         why_without_error,
         unwatched,

@@ -11,7 +11,6 @@ mod routing;
 pub(crate) mod settings;
 mod term;
 mod upgrade;
-mod window_parts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +23,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::builder::{Coordinator, Settings};
+use super::builder::Settings;
 use super::config::Config;
 use super::listeners::{self, Bound, Listeners};
 use crate::base::clock::unix_ms;
@@ -83,23 +82,7 @@ impl Process {
 }
 
 /// Runs a replica of `cluster` until `shutdown` is cancelled, and then hands its shards to the
-/// other replicas. Sends its listen addresses to `bound`.
-///
-/// Of `config.storage`, only a data directory is used, for the buffers of pushed metrics.
-///
-/// # Errors
-/// Returns an error if the replica cannot start, or if a listener fails. Losing the database later
-/// is not an error: the replica joins again when the database is back.
-pub async fn run_replica(
-    config: Config,
-    cluster: Cluster,
-    shutdown: CancellationToken,
-    bound: oneshot::Sender<Bound>,
-) -> anyhow::Result<()> {
-    let coordinator = Coordinator::new(config).with_cluster(cluster);
-    coordinator.with_bound(bound).run(shutdown).await
-}
-
+/// other replicas. Losing the database is not an error: the replica joins again when it is back.
 pub(super) async fn run(
     config: Settings,
     cluster: Cluster,
@@ -123,7 +106,7 @@ pub(super) async fn run(
     };
     let store = store.map_err(name_setting)?;
     let shared = DynStore::new(store.clone());
-    let now = telemetry::clock::wall().into();
+    let now = telemetry::clock::wall_as_system_time();
     let ca = CaManager::open(&shared, now).await;
     let ca = Arc::new(ca.context("opening the certificate authority")?);
     let tls = ReplicaTls::open(&shared).await;

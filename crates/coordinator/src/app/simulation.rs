@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use model::verdict::Verdict;
-use prost::Message as _;
 use rpc::v1;
 use store::{DynStore, MemoryStore, Position, Store as _, StoreError};
 use verdict::Witness;
@@ -188,7 +187,7 @@ impl Intake {
                 .map(|(lane, applied)| lane_state(*lane, applied))
                 .collect(),
             credit_records: rpc::limits::CREDIT_RECORDS,
-            accepts_window_parts: false,
+            accepts_window_parts: true,
         };
         let session = Session {
             agent,
@@ -308,7 +307,7 @@ pub async fn stored(store: &MemoryStore) -> Result<Vec<Stored>, StoreError> {
     let mut records = Vec::new();
     for batch in store.evidence(0, None, usize::MAX).await? {
         for (seq, bytes) in batch.records {
-            let record = v1::Record::decode(&bytes[..]);
+            let record = rpc::decode_stored(&bytes[..]);
             records.push(Stored {
                 agent: batch.provenance.agent.clone(),
                 at: (batch.provenance.spool_epoch, batch.key.lane, seq),

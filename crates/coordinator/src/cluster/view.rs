@@ -14,7 +14,7 @@ pub(crate) struct Contact {
     pub(crate) address: String,
     /// The `host:port` at which agents reach the replica, if it is known.
     pub(crate) endpoint: Option<String>,
-    /// Whether the replica reads the parts of latency windows. Release 0.5.0 does not.
+    /// Always `true`. Otherwise, a replica of release 0.10.0 stops accepting the parts of windows.
     #[serde(default)]
     pub(crate) reads_window_parts: bool,
     /// Whether the replica leaves the default timeouts of a monitor unset. Release 0.10.0 stores them.

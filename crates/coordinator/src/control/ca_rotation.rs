@@ -102,7 +102,7 @@ impl CaRotation {
         let status = self.status().await?;
         let left_out = status.without_new_root.join(", ");
         let step = resolve_step(step, force, status)?;
-        let now = telemetry::clock::wall().into();
+        let now = telemetry::clock::wall_as_system_time();
         self.ca.rotate(&self.store, step, now).await?;
         match step {
             RotationStep::Begin => {
@@ -187,7 +187,7 @@ mod tests {
             (finish, false, true, none, Ok(RotationStep::Finish)),
             (finish, false, true, lacks, Err("locked out: eu-1;")),
             (finish, true, true, lacks, Ok(RotationStep::Finish)),
-            // Older clients send no step.
+            // The step is optional.
             (None, true, false, none, Ok(RotationStep::Begin)),
             (None, true, true, lacks, Err("locked out: eu-1;")),
             (None, false, true, none, Ok(RotationStep::Finish)),

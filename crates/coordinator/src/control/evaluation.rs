@@ -50,7 +50,7 @@ impl EvaluationLoop {
                     monitor: confirmation.monitor,
                     generation: confirmation.generation,
                     to_step: ask.to_step.to_string(),
-                    timeout_ms: u32::try_from(ask.timeout).unwrap_or(u32::MAX),
+                    timeout_ms: 0,
                     with_calls: ask.with_calls,
                     is_complete: confirmation.is_complete,
                 });

@@ -49,7 +49,7 @@ impl RequestHandler {
                 monitor,
                 generation,
                 to_step,
-                timeout_ms,
+                timeout_ms: _,
                 with_calls,
                 is_complete,
             } => {
@@ -58,7 +58,6 @@ impl RequestHandler {
                     monitor_id: monitor,
                     generation,
                     to_step,
-                    timeout_ms,
                     with_calls,
                     is_complete,
                 };

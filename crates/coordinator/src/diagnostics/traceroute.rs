@@ -255,10 +255,9 @@ fn read(requested: Option<IpAddr>, result: &v1::TraceResult) -> Result<Trace, St
     }
     let trace: Trace = serde_json::from_slice(&result.trace_json)
         .map_err(|error| model::text::line(&error.to_string(), 200))?;
-    // Agents up to release 0.5.0 ignore the requested address.
     if let Some(address) = requested.filter(|it| *it != trace.target.ip()) {
         return Err(format!(
-            "the trace went to {} instead of {address}; upgrade the agent",
+            "the trace went to {} instead of {address}",
             trace.target.ip()
         ));
     }

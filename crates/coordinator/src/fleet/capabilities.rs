@@ -14,9 +14,6 @@ const CAPABILITIES: Table<BTreeMap<String, Stored>> =
     Table::named("agent-capabilities", OnCorrupt::Ignore);
 const ROW: &str = "agents";
 
-/// The capability to present a client certificate.
-pub(crate) const CLIENT_CERT: &str = "client_cert";
-
 /// What an agent reported when it last connected.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Capabilities {
@@ -32,13 +29,12 @@ struct Stored {
     is_absent: bool,
 }
 
-fn all_fields() -> impl Iterator<Item = &'static str> {
-    agent_capabilities().chain([CLIENT_CERT])
-}
-
 impl Stored {
     fn of(capabilities: &Capabilities) -> Self {
-        let supported = all_fields().filter(|name| !capabilities.unsupported_fields.contains(name));
+        let supported =
+            agent_capabilities().filter(|name| !capabilities.unsupported_fields.contains(name));
+        // Release 0.10.0 assigns a monitor with a certificate only to an agent that has this entry.
+        let supported = supported.chain(["client_cert"]);
         Self {
             supported_fields: supported.map(str::to_owned).collect(),
             is_absent: capabilities.is_absent,
@@ -48,7 +44,9 @@ impl Stored {
     fn capabilities(&self) -> Capabilities {
         let is_supported = |name: &str| self.supported_fields.iter().any(|known| known == name);
         Capabilities {
-            unsupported_fields: all_fields().filter(|name| !is_supported(name)).collect(),
+            unsupported_fields: agent_capabilities()
+                .filter(|name| !is_supported(name))
+                .collect(),
             is_absent: self.is_absent,
         }
     }

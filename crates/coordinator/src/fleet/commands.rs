@@ -19,17 +19,9 @@ const QUEUE_CAPACITY: usize = 16_384;
 struct Stream {
     number: u64,
     sender: mpsc::Sender<Message>,
-    /// Whether the agent supports on-demand probes.
-    runs_on_demand: bool,
-    /// See [`rpc::COMPLETE_ON_DEMAND_METADATA`].
-    has_complete_on_demand: bool,
     unknown_options: Vec<&'static str>,
-    /// Whether the agent can run a traceroute to a target.
-    supports_traces: bool,
-    /// Whether the agent renews its certificate on request.
-    supports_renewal: bool,
-    /// Whether the agent can run every check in a confirmation.
-    confirms_completely: bool,
+    /// `false` if the agent probes through a proxy, or its platform has no traceroute.
+    can_trace: bool,
 }
 
 /// The command queues of the connected agents.
@@ -49,19 +41,14 @@ impl Commands {
         &self,
         agent: &str,
         hello: &v1::WatchHello,
-        metadata: &tonic::metadata::MetadataMap,
     ) -> (u64, mpsc::Receiver<Message>) {
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let number = self.next_stream.fetch_add(1, Ordering::Relaxed);
         let stream = Stream {
             number,
             sender,
-            runs_on_demand: hello.runs_on_demand,
-            has_complete_on_demand: metadata.contains_key(rpc::COMPLETE_ON_DEMAND_METADATA),
             unknown_options: unknown_options(hello),
-            supports_traces: hello.traces,
-            supports_renewal: hello.renews,
-            confirms_completely: hello.confirms_completely,
+            can_trace: hello.traces,
         };
         self.lock().insert(agent.to_owned(), stream);
         (number, receiver)
@@ -81,12 +68,6 @@ impl Commands {
     /// Asks an agent for a confirmation probe. The request is dropped if the agent is disconnected
     /// or its queue is full.
     pub(crate) fn request_confirmation(&self, agent: &str, request: v1::ConfirmationRequest) {
-        // An older agent would skip the check that fails, and so end its warning.
-        let is_able = |stream: &Stream| stream.confirms_completely;
-        if request.is_complete && !self.lock().get(agent).is_some_and(is_able) {
-            return;
-        }
-
         let number = self.confirmations_requested.fetch_add(1, Ordering::Relaxed);
         let request = v1::ConfirmationRequest {
             confirmation_id: format!("c{number}"),
@@ -111,16 +92,9 @@ impl Commands {
         let _ = self.send(agent, Message::Surface(request));
     }
 
-    /// Returns whether an agent supports on-demand probes, or `None` if it is not connected.
-    pub(crate) fn runs_on_demand(&self, agent: &str) -> Option<bool> {
-        self.lock().get(agent).map(|stream| stream.runs_on_demand)
-    }
-
-    /// Returns whether an agent is connected and applies all of a monitor's fields on demand.
-    pub(crate) fn has_complete_on_demand(&self, agent: &str) -> bool {
-        self.lock()
-            .get(agent)
-            .is_some_and(|stream| stream.has_complete_on_demand)
+    /// Returns whether an agent has an open watch stream.
+    pub(crate) fn is_connected(&self, agent: &str) -> bool {
+        self.lock().contains_key(agent)
     }
 
     /// Returns whether an agent is connected and knows a monitor option.
@@ -130,11 +104,11 @@ impl Commands {
             .is_some_and(|it| !it.unknown_options.contains(&name))
     }
 
-    /// Returns whether an agent is connected and supports traceroutes.
-    pub(crate) fn supports_traces(&self, agent: &str) -> bool {
+    /// Returns whether an agent is connected and can run a traceroute.
+    pub(crate) fn can_trace(&self, agent: &str) -> bool {
         self.lock()
             .get(agent)
-            .is_some_and(|stream| stream.supports_traces)
+            .is_some_and(|stream| stream.can_trace)
     }
 
     /// Requests a traceroute. Returns the number of the stream, or `None` if it was not queued.
@@ -149,12 +123,12 @@ impl Commands {
     }
 
     /// Asks one agent, or all connected agents if `agent` is `None`, to renew their certificates.
-    /// Agents that do not support this or whose queue is full renew on their normal schedule.
+    /// An agent whose queue is full renews on its normal schedule.
     pub(crate) fn request_renewal(&self, agent: Option<&str>, request: v1::RenewalRequest) {
         let agents = self.lock();
-        let recipients = agents.iter().filter(|(name, stream)| {
-            stream.supports_renewal && agent.is_none_or(|agent| agent == *name)
-        });
+        let recipients = agents
+            .iter()
+            .filter(|(name, _)| agent.is_none_or(|agent| agent == *name));
         for (_, stream) in recipients {
             let _ = stream.sender.try_send(Message::Renewal(request));
         }

@@ -19,7 +19,7 @@ const MAX_ADDRESS_BYTES: usize = 260;
 /// The settings of one agent. A field is `None` until the agent has reported it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AgentSettings {
-    /// The private networks that the agent may probe. Agents of release 0.1.0 do not report them.
+    /// The private networks that the agent may probe.
     pub(crate) allow: Option<Vec<Allow>>,
     /// When `allow` last changed. Earlier probes say nothing about the current list.
     pub(crate) allow_since: Option<Instant>,
@@ -80,7 +80,7 @@ impl AgentReports {
         });
     }
 
-    /// Records the address of a new watch stream. An older agent reports none.
+    /// Records the address of a new watch stream.
     pub(crate) fn record_dialled(&self, agent: &str, address: Option<&str>) {
         let address = address.filter(|address| address.len() <= MAX_ADDRESS_BYTES);
         let address = address.filter(|address| model::target::is_endpoint(address));

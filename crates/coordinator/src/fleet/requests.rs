@@ -13,16 +13,15 @@ const QUEUE_CAPACITY: usize = 65_536;
 /// One request about a monitor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// An agent should probe now. The fields are those of `v1::ConfirmationRequest`.
+    /// An agent should probe now. See `v1::ConfirmationRequest` for the fields.
     Confirm {
         agent: String,
         monitor: String,
         generation: u64,
         to_step: String,
+        /// Always 0. A replica of release 0.10.0 requires it.
         timeout_ms: u32,
         with_calls: bool,
-        /// Replicas up to release 0.9.0 neither send nor read it.
-        #[serde(default)]
         is_complete: bool,
     },
     /// All probes of the monitor's origin should pause for this long.

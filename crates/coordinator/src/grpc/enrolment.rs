@@ -64,7 +64,7 @@ impl EnrolmentService for Enrolment {
             &location.agent,
             0,
             &request.certificate_request,
-            wall.into(),
+            telemetry::clock::wall_as_system_time(),
         )?;
         let member = roster::enrol(&state.store, &request.token, &issued, unix_ms(wall)).await;
         let member = member.map_err(|error| self.reject_token(error))?;
@@ -120,7 +120,7 @@ impl EnrolmentService for Enrolment {
             &certificate.agent.0,
             member.generation.saturating_add(1),
             &request.certificate_request,
-            wall.into(),
+            telemetry::clock::wall_as_system_time(),
         )?;
         let agent = &certificate.agent.0;
         let renewed = roster::record_renewal(&state.store, member, stored, &issued).await;
@@ -138,7 +138,7 @@ impl EnrolmentService for Enrolment {
                         agent,
                         certificate.generation,
                         request,
-                        wall.into(),
+                        telemetry::clock::wall_as_system_time(),
                     )?,
                     certificate.generation,
                 )

@@ -57,9 +57,6 @@ pub(crate) trait Replicas: Send + Sync + 'static {
     /// Watches the IDs of the live replicas, except this one.
     fn others(&self) -> watch::Receiver<BTreeSet<String>>;
 
-    /// Watches whether agents may send the parts of latency windows to this cluster.
-    fn accepts_window_parts(&self) -> watch::Receiver<bool>;
-
     /// Connects in the background to a replica, which passes its end to [`serve_backend`]. The pipe
     /// closes if the connection fails.
     fn open(&self, replica: &str) -> Pipe;
@@ -73,7 +70,6 @@ pub(super) struct Relay {
     /// Whether the agent has sent a message after its hello.
     is_used: bool,
     others: watch::Receiver<BTreeSet<String>>,
-    accepts_window_parts: watch::Receiver<bool>,
     links: Links,
     router: Router,
 }
@@ -102,7 +98,6 @@ impl Relay {
         let hello = Hello::new(identity, hello, &spool, stream);
         Ok(Self {
             others: replicas.others(),
-            accepts_window_parts: replicas.accepts_window_parts(),
             links: Links::new(Arc::clone(&intake), replicas, hello),
             router: Router::new(stream, states, Instant::now()),
             is_used: false,
@@ -137,7 +132,6 @@ impl Relay {
                 () = self.intake.shutdown.cancelled() => return shut_down(sender).await,
                 status = &mut unauthorized => return Err(status),
                 Ok(()) = self.others.changed() => self.update_replicas(),
-                Ok(()) = self.accepts_window_parts.changed() => self.router.schedule_session(Instant::now()),
                 Some((backend, message)) = self.links.next() => self.handle_backend(backend, message)?,
                 // After the responses, so that a pause of this replica is not blamed on a backend.
                 () = sleep_until(timeouts.into_iter().flatten().min()) => self.close_unresponsive(),
@@ -186,7 +180,7 @@ impl Relay {
             token: self.spool.token,
             lanes,
             credit_records: limits::CREDIT_RECORDS,
-            accepts_window_parts: *self.accepts_window_parts.borrow_and_update(),
+            accepts_window_parts: true,
         };
         send(sender, v1::report_response::Message::Opened(opened)).await
     }

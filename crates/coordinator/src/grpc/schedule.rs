@@ -30,7 +30,7 @@ use crate::fleet::connections::Identity;
 use crate::grpc::schedule::encryption::EncryptingSender;
 use crate::scheduling::placement::Update;
 use crate::state::AppState;
-use hello::{record_address, record_settings};
+use hello::{check_release, record_address, record_settings};
 use loading::relay_until_loaded;
 use sent_schedule::SentSchedule;
 
@@ -64,16 +64,17 @@ impl ScheduleService for Schedule {
         };
         check_protocol(hello.protocol_version)?;
         let identity = identity(admit(&self.0, &certificate).await?.0);
+        check_release(&self.0, &identity.agent, &hello)?;
+        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+        let sender = EncryptingSender::new(sender, &hello)?;
         let presence = Presence::begin(&self.0, &certificate, &identity, &hello.agent_version)?;
         record_settings(&self.0, &identity.agent, &certificate, &hello, &metadata);
         record_address(&self.0, &identity.agent, &certificate);
-        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
-        let sender = EncryptingSender::new(sender, &hello)?;
         let state = Arc::clone(&self.0);
         tokio::spawn(async move {
             let boot_id = model::text::line(&hello.boot_id, 64);
             let queues = &state.agents.commands;
-            let (stream, commands) = queues.open(&identity.agent, &hello, &metadata);
+            let (stream, commands) = queues.open(&identity.agent, &hello);
             state
                 .agents
                 .ca_rotation
@@ -94,7 +95,7 @@ impl ScheduleService for Schedule {
                         &state.scheduling.assigner,
                         &state.monitors.credentials,
                         &identity.agent,
-                        hello::unsupported_fields(&hello),
+                        rpc::unknown_options(&hello),
                     )
                 };
                 relay_until_loaded(&state, schedule, &mut inbound, &mut commands, &sender).await?;

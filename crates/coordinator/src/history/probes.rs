@@ -6,7 +6,6 @@ use std::ops::Range;
 
 use api_types::ByPhase;
 use model::{MonitorId, Outcome, WidgetReport};
-use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{NOT_CHECKED, convert, v1};
 use serde::{Deserialize, Serialize};
@@ -239,7 +238,7 @@ async fn read_hour(
 fn visit_batch(batch: &Kept, monitor: &str, visit: &mut impl FnMut(Stored<'_>)) {
     let from = &batch.provenance;
     for (seq, bytes) in batch.records.iter().filter(|it| !is_window(&it.1)) {
-        let Ok(record) = v1::Record::decode(&bytes[..]) else {
+        let Ok(record) = rpc::decode_stored(&bytes[..]) else {
             continue;
         };
         if let Some(Kind::Outcome(probe)) = &record.kind

@@ -98,15 +98,6 @@ impl Facts<StoreError> for Lookup<'_> {
         self.service.sources.assignments.monitor_count(agent)
     }
 
-    fn lists_findings(&self, name: &str) -> bool {
-        self.service
-            .sources
-            .status
-            .summaries()
-            .get(name)
-            .is_none_or(|it| it.summary.lists_findings)
-    }
-
     fn options(&self, name: &str) -> model::MonitorOptions {
         self.service.sources.assignments.options.get(name)
     }

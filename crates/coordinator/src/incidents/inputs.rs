@@ -49,9 +49,7 @@ impl Collector<'_> {
         names.extend(self.summaries.with_findings());
 
         self.read(names, |Row { summary, .. }| {
-            summary
-                .lists_findings
-                .then(|| *summary.network.unwrap_or_default())
+            Some(*summary.network.unwrap_or_default())
         })
     }
 

@@ -261,6 +261,7 @@ impl Ledger {
         let mut decided = SmallVec::<(u64, bool), 16>::new();
         let numbered = (span.first..).zip(&mut slice.records);
         for (seq, record) in numbered.filter(|(seq, _)| delta.is_new(*seq)) {
+            rpc::upgrade(record);
             delivery.apply_excuses(record);
             quotes::screen_record(states, record);
             let is_admitted = state.decision(seq, record).unwrap_or_else(|| {

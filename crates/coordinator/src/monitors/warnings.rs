@@ -5,7 +5,7 @@ pub(crate) mod addresses;
 pub(crate) mod agents;
 pub(crate) mod selection;
 
-use api_types::{UNWATCHED, Unwatched};
+use api_types::Unwatched;
 use model::monitor::{FieldError, OutageRule};
 use model::{MonitorId, MonitorSpec};
 use verdict::{Panel, Weakness, Witness};
@@ -84,7 +84,11 @@ fn unwatched_warning(pointer: &str, cause: &str, is_address_blocked: bool) -> Wa
         cause: cause.to_owned(),
         is_address_blocked,
     });
-    Warning::new(pointer, format!("{UNWATCHED}: {cause}"), kind)
+    Warning::new(
+        pointer,
+        format!("no agent can watch this monitor: {cause}"),
+        kind,
+    )
 }
 
 /// Joins the first [`MAX_LISTED`] names, and counts the rest.

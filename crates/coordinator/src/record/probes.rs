@@ -7,7 +7,6 @@ use std::sync::Arc;
 use assessment::{Grade, is_own_error};
 use model::verdict::Fault;
 use model::{Failure, Monitor, MonitorId, Outcome, Reason};
-use prost::Message as _;
 use record::{Probe, Sighting};
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
@@ -148,7 +147,7 @@ pub(super) async fn late_periods(
         for batch in &page {
             let from = &batch.provenance;
             for (_, bytes) in records(batch) {
-                if let Ok(record) = v1::Record::decode(bytes)
+                if let Ok(record) = rpc::decode_stored(bytes)
                     && let Some(Kind::Outcome(probe)) = record.kind
                     && has_arrived_late(from, &record.other_boot_id, &probe)
                     && let Some(at) = batches
@@ -193,7 +192,7 @@ pub(super) async fn read(
             ]);
             let key = |seq: u64| (Arc::clone(&origin), from.spool_epoch, seq);
             for (seq, bytes) in records(batch).filter(|(_, bytes)| is_wanted(bytes)) {
-                let Ok(record) = v1::Record::decode(bytes) else {
+                let Ok(record) = rpc::decode_stored(bytes) else {
                     continue;
                 };
                 if let Some(Kind::Attestation(test)) = &record.kind

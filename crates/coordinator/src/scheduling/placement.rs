@@ -54,9 +54,9 @@ pub(crate) enum Update {
     },
     /// The preceding [`Self::Spec`] also changed options that decide whether a probe succeeds.
     OptionsEdited(MonitorId),
-    /// A person has accepted the monitor's present slowdown. Replicas up to release 0.9.0 skip this.
+    /// A person has accepted the monitor's present slowdown.
     AcceptSlowdown(MonitorId),
-    /// The monitor's open problem may be over. Replicas up to release 0.9.0 skip this.
+    /// The monitor's open problem may be over.
     Recheck(MonitorId),
     /// A monitor was deleted.
     Remove(MonitorId),
@@ -81,7 +81,7 @@ impl Update {
     /// Creates the update for a monitor that was created or changed.
     pub(crate) fn spec(monitor: Monitor, options: &MonitorOptions) -> Self {
         Self::Spec(Box::new(PlacedMonitor {
-            work: Some(Work::of(&monitor.spec, options)),
+            work: Work::of(&monitor.spec, options),
             monitor,
             requires_public_ipv4: options.requires_public_ipv4(),
             skips_address_checks: !options.address_checks,
@@ -119,16 +119,14 @@ pub(crate) struct PlacedMonitor {
     skips_address_checks: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     ignores_slowness: bool,
-    work: Option<Work>,
+    work: Work,
 }
 
 impl PlacedMonitor {
     fn apply(&self, states: &MonitorStates, now: std::time::Instant) {
         let id = self.monitor.id.as_str();
         states.set(&self.monitor, now);
-        if let Some(work) = self.work {
-            states.set_work(id, work);
-        }
+        states.set_work(id, self.work);
 
         states.skip_address_checks(id, self.skips_address_checks);
         states.ignore_slowness(id, self.ignores_slowness);
@@ -141,16 +139,12 @@ struct PlacedFields {
     id: MonitorId,
     generation: u64,
     spec: MonitorSpec,
-    /// Replicas up to release 0.5.0 do not send it.
-    #[serde(default)]
     requires_public_ipv4: bool,
     #[serde(default)]
     skips_address_checks: bool,
     #[serde(default)]
     ignores_slowness: bool,
-    /// Replicas up to release 0.9.0 do not send it.
-    #[serde(default)]
-    work: Option<Work>,
+    work: Work,
 }
 
 impl From<PlacedFields> for PlacedMonitor {
@@ -378,7 +372,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spec_only_adds_fields_to_the_released_message() {
+    fn a_spec_is_sent_with_the_options_that_the_evaluator_needs() {
         let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
         let monitor = Monitor {
             id: "docs".parse().unwrap(),
@@ -390,7 +384,6 @@ mod tests {
             matches!(received, Update::Spec(placed) if placed.requires_public_ipv4)
         };
         let mut sent = json!({ "Spec": monitor });
-        assert!(!is_required(&sent));
         for (client, expected) in [("claude", true), ("vscode", false)] {
             let options = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
             sent["Spec"]["requires_public_ipv4"] = json!(expected);

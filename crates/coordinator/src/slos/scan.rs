@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 
 use alerting::{Origin, apply_grade};
 use model::{Outcome, Reason};
-use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
 use slo::{Criteria, Period, Probe, Timing, Witness};
@@ -148,7 +147,7 @@ impl ShardScan<'_> {
         let from = &batch.provenance;
         let key = |seq| (from.agent.clone(), from.spool_epoch, seq);
         for (seq, bytes) in batch.records.iter().filter(|it| !is_window(&it.1)) {
-            let Ok(record) = v1::Record::decode(&bytes[..]) else {
+            let Ok(record) = rpc::decode_stored(&bytes[..]) else {
                 continue;
             };
             if let Some(Kind::Attestation(test)) = &record.kind

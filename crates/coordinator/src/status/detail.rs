@@ -22,7 +22,6 @@ use verdict::transition::Share;
 use verdict::{AddressView, Finding, Ms, ProbedPath, UsualLatency, Witness};
 
 use super::failures::Example;
-use super::legacy;
 use super::monitor_states::{
     FailingPart, LastProbe, MonitorStates, Percentiles, RegionView, TwinState,
 };
@@ -38,8 +37,7 @@ pub(crate) struct DetailRequest {
     #[serde(default)]
     pub(crate) with_failures: bool,
     /// Whether to omit the costly parts: latencies, probes, witnesses, the contract and the present
-    /// evidence. Replicas up to release 0.3.0 send them anyway.
-    #[serde(default)]
+    /// evidence.
     pub(crate) is_brief: bool,
 }
 
@@ -48,48 +46,41 @@ pub(crate) struct DetailRequest {
 pub(crate) struct MonitorDetail {
     #[serde(with = "encoding::VerdictFields")]
     pub(crate) verdict: CurrentVerdict,
-    /// Replicas of release 0.2.0 do not send it.
-    #[serde(default)]
     pub(crate) share: Option<Share>,
-    /// Where a regional fault is. Replicas up to release 0.4.0 do not send it.
+    /// Where a regional fault is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<String>,
-    /// The regions that get different versions. Replicas up to release 0.7.0 do not send them.
+    /// The regions that get different versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) version_rollout: Option<Rollout>,
-    /// Replicas up to release 0.5.0 do not send them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) network_findings: Vec<NetworkFinding>,
-    /// Empty in a brief detail. Replicas up to release 0.5.0 do not send them.
+    /// Empty in a brief detail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<AddressStatus>,
-    /// Empty in a brief detail. Replicas up to release 0.5.0 do not send them.
+    /// Empty in a brief detail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) probed_paths: Vec<ProbedPath>,
-    /// In milliseconds, by agent. Replicas up to release 0.5.0 do not send them.
+    /// In milliseconds, by agent.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) usual_round_trips: BTreeMap<String, u16>,
-    /// By agent. Empty in a brief detail. Replicas up to release 0.9.0 do not send them.
+    /// By agent. Empty in a brief detail.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) usual_latencies: BTreeMap<String, UsualLatency>,
-    /// Replicas up to release 0.7.0 do not send them, and those up to 0.9.0 not in a brief detail.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) slow_regions: BTreeMap<String, SlowRegion>,
     /// Since when a failure is suspected, and how many independent agents see it.
     pub(crate) suspicion: Option<(Ms, u32)>,
     pub(crate) independent: u32,
-    /// Includes the agents that have departed. Replicas up to release 0.9.0 do not send it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) independent_assigned: Option<u32>,
+    /// Includes the agents that have departed.
+    pub(crate) independent_assigned: u32,
     pub(crate) quorum: u32,
     pub(crate) regions: Vec<RegionStatus>,
-    /// By region. Replicas up to release 0.4.0 do not send them.
-    #[serde(default)]
+    /// By region.
     pub(crate) phases: BTreeMap<String, RegionPhases>,
-    /// By region. Replicas up to release 0.7.0 do not send them.
-    #[serde(default)]
+    /// By region.
     pub(crate) p90_ms: BTreeMap<String, f64>,
-    /// Empty in a brief detail. Replicas up to release 0.6.0 do not send it.
+    /// Empty in a brief detail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) tool_latency: Vec<ToolLatency>,
     /// The agents that are assigned to the monitor.
@@ -107,8 +98,7 @@ pub(crate) struct MonitorDetail {
     pub(crate) twin: Option<(Twin, Option<String>)>,
     /// What a monitor that names this one as its twin is compared with.
     pub(crate) as_twin: TwinState,
-    /// Empty unless they were requested. Replicas of release 0.2.0 do not send them.
-    #[serde(default)]
+    /// Empty unless they were requested.
     pub(crate) failures: Vec<Example>,
 }
 
@@ -121,12 +111,8 @@ pub(crate) struct LatestProbe {
     #[serde(with = "encoding::age")]
     pub(crate) observed: Instant,
     pub(crate) server_version: Option<String>,
-    /// Replicas up to release 0.4.0 do not send it.
-    #[serde(default)]
     failing_part: FailingPart,
-    /// Replicas up to release 0.5.0 do not send them.
-    #[serde(default)]
-    facts: Option<ProbeFacts>,
+    facts: ProbeFacts,
 }
 
 impl MonitorDetail {
@@ -185,7 +171,7 @@ impl MonitorDetail {
                 .suspicion
                 .map(|it| (states.clock.wall(it.since), it.failing)),
             independent: view.independent,
-            independent_assigned: Some(view.independent_assigned),
+            independent_assigned: view.independent_assigned,
             quorum: view.quorum,
             as_twin: view.as_twin,
             failures: Vec::new(),
@@ -240,21 +226,12 @@ impl LatestProbe {
             observed: probe.observed,
             failing_part: probe.failing_part.clone(),
             server_version: server.map(|server| server.version.clone()),
-            facts: Some(probe.facts.clone()),
+            facts: probe.facts.clone(),
         }
     }
 
     pub(crate) fn has_lost_route(&self) -> bool {
-        self.facts
-            .as_ref()
-            .is_some_and(|facts| facts.has_lost_route)
-    }
-
-    fn facts(&self) -> ProbeFacts {
-        match &self.facts {
-            Some(facts) => facts.clone(),
-            None => legacy::probe_facts(&self.outcome, self.detail.as_deref().unwrap_or_default()),
-        }
+        self.facts.has_lost_route
     }
 }
 
@@ -357,58 +334,5 @@ fn latency(percentiles: Percentiles) -> Latency {
         p99_ms: millis(percentiles.p99_us),
         samples: percentiles.samples,
         window_seconds: percentiles.window.as_secs(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use model::{CheckId, Failure, Phase, Reason, Step};
-
-    use super::*;
-    use crate::status::probe_facts::FailingCheck;
-
-    #[test]
-    fn reworded_summary_gives_the_same_facts_as_that_of_an_older_replica() {
-        let failed = Outcome::Failed(Failure {
-            step: Step::Ping,
-            phase: Phase::Wait,
-            reason: Reason::Server5xx,
-        });
-        let checks = vec![CheckId::NetTls];
-        for (outcome, released, http_status, failing_check) in [
-            (
-                failed,
-                "ping failed in wait: server_5xx: 500 (a); b",
-                Some(500),
-                None,
-            ),
-            (
-                Outcome::Degraded { checks },
-                "degraded in 3 ms: net.tls (8 of 9 checks); The check net.tls fails: old",
-                None,
-                Some(FailingCheck::named("net.tls", "old")),
-            ),
-        ] {
-            let facts = ProbeFacts {
-                failed_address: None,
-                local_finding: None,
-                address_change: None,
-                has_lost_route: false,
-                http_status,
-                failing_check,
-            };
-            let mut json = serde_json::json!(LatestProbe {
-                outcome,
-                detail: Some("Reworded".to_owned()),
-                observed: tokio::time::Instant::now().into_std(),
-                server_version: None,
-                failing_part: FailingPart::default(),
-                facts: Some(facts.clone()),
-            });
-            assert_eq!(LatestProbe::deserialize(&json).unwrap().facts(), facts);
-            json.as_object_mut().unwrap().remove("facts");
-            json["detail"] = released.into();
-            assert_eq!(LatestProbe::deserialize(&json).unwrap().facts(), facts);
-        }
     }
 }

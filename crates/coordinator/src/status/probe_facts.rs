@@ -7,7 +7,6 @@ use model::text;
 use rpc::v1;
 use serde::{Deserialize, Serialize};
 
-use super::legacy;
 use super::monitor_states::address_report::ip;
 
 const MAX_ID_CHARS: usize = 64;
@@ -95,11 +94,13 @@ impl FailingCheck {
         if record.kind() != v1::OutcomeKind::Degraded {
             return None;
         }
-        match &record.failing_check {
-            Some(check) if check.finding.is_empty() => None,
-            Some(check) if check.names_clients => Some(Self::explained(&check.finding)),
-            Some(check) => Some(Self::named(&check.id, &check.finding)),
-            None => legacy::failing_check(&record.detail.as_ref()?.text),
+        let check = record.failing_check.as_ref()?;
+        if check.finding.is_empty() {
+            None
+        } else if check.names_clients {
+            Some(Self::explained(&check.finding))
+        } else {
+            Some(Self::named(&check.id, &check.finding))
         }
     }
 
@@ -155,20 +156,17 @@ mod tests {
     }
 
     #[test]
-    fn reworded_summary_gives_the_same_check_as_that_of_an_older_agent() {
+    fn the_failing_check_does_not_depend_on_the_summary() {
         for (id, names_clients, sentence) in [
             ("tools.schema", false, "The check tools.schema fails: a: b"),
             ("era.answered", true, "a: b"),
         ] {
-            let released = format!("degraded in 3 ms: {id} (8 of 9 checks); {sentence}");
-            let older = record(v1::OutcomeKind::Degraded, &released, 0);
             let mut reworded = record(v1::OutcomeKind::Degraded, "Impaired (3 ms); see below", 0);
             reworded.failing_check = Some(v1::FailingCheck {
                 id: id.to_owned(),
                 finding: "a: b".to_owned(),
                 names_clients,
             });
-            assert_eq!(ProbeFacts::of(&reworded), ProbeFacts::of(&older));
             assert_eq!(FailingCheck::of(&reworded).unwrap().sentence(), sentence);
             reworded.failing_check = Some(v1::FailingCheck::default());
             assert_eq!(ProbeFacts::of(&reworded), None);

@@ -8,8 +8,7 @@ use http::StatusCode;
 use model::response::Captured;
 use model::{CheckId, Class, Outcome, Reason, Report};
 use rpc::{
-    attach_response, convert, finding_of, is_browser_challenge, omit_quotes, response_of,
-    states_quota, v1,
+    attach_response, convert, finding_of, is_browser_challenge, omit_quotes, response_of, v1,
 };
 
 use super::legacy::quoted_response;
@@ -61,11 +60,8 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
         return;
     }
 
-    // These facts are only in the description if the agent is old, or has sent the response before.
+    // The response is only in the description if the agent has sent the response before.
     let response = response_of(record).unwrap_or_else(|| quoted_response(finding_of(record)));
-    if states_quota(record) {
-        record.states_quota = Some(true);
-    }
     if is_browser_challenge(record) {
         record.is_browser_challenge = Some(true);
     }
@@ -83,17 +79,8 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
             .unwrap_or_default();
         detail.edge.clear();
     }
-    match outcome {
-        Some(Outcome::Failed(_)) => replace_response(record, codes.rpc_code),
-        // Agents up to release 0.5.0 name the check only in the description.
-        Some(Outcome::Degraded { checks }) if record.failing_check.is_none() => {
-            record.failing_check = checks.first().map(|id| v1::FailingCheck {
-                id: id.to_string(),
-                finding: OMITTED.to_owned(),
-                names_clients: false,
-            });
-        }
-        Some(Outcome::Ok | Outcome::Degraded { .. } | Outcome::Inconclusive { .. }) | None => {}
+    if let Some(Outcome::Failed(_)) = outcome {
+        replace_response(record, codes.rpc_code);
     }
 }
 
@@ -312,7 +299,16 @@ mod tests {
             (Outcome::Ok, None),
             (Outcome::Degraded { checks }, Some("call.expected")),
         ] {
-            let mut record = record(&outcome, 0, "The check call.expected fails: salary");
+            let summary = "degraded (8 of 9 checks); The check call.expected fails: salary";
+            let mut stored = v1::Record {
+                kind: Some(v1::record::Kind::Outcome(record(&outcome, 0, summary))),
+                ..Default::default()
+            };
+            rpc::upgrade(&mut stored);
+            let Some(v1::record::Kind::Outcome(mut record)) = stored.kind else {
+                unreachable!("an upgrade keeps the kind");
+            };
+
             omit_from_record(&mut record);
             assert!(!format!("{record:?}").contains("salary"));
             assert_eq!(record.failing_check.map(|check| check.id).as_deref(), check);

@@ -43,7 +43,7 @@ pub(crate) struct Summary {
     #[serde(flatten)]
     pub(crate) signals: Signals,
     /// The addresses at which the latest probes have failed, sorted, while the verdict is about a
-    /// fault of the server. Replicas up to release 0.9.0 do not send them.
+    /// fault of the server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failed_addresses: Vec<IpAddr>,
     /// Whether an agent's latest probe has failed since a change in DNS.
@@ -69,14 +69,11 @@ pub(crate) struct Summary {
     /// `None` if the monitor has had no network finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) network: Option<Box<NetworkState>>,
-    /// `false` from replicas up to release 0.5.0, which do not send `network`.
-    #[serde(default)]
+    /// Always `true`. Otherwise, a replica of release 0.10.0 ignores `network`.
     pub(crate) lists_findings: bool,
     /// The widgets as most agents see them. `None` without a current report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) widgets: Option<Box<WidgetReport>>,
-    /// Replicas up to release 0.6.0 do not send it.
-    #[serde(default)]
     pub(crate) results: ResultState,
 }
 

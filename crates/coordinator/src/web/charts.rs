@@ -10,8 +10,6 @@ use api_types::incidents::{Incident, IncidentKind};
 use http::StatusCode;
 use model::MonitorId;
 use pages::{Histogram, Percentile, Period, PhaseHistory, RegionHistory};
-use prost::Message as _;
-use rpc::v1::Record;
 use rpc::v1::record::Kind;
 use store::{EvidenceKey, History as _, Kept, StoreError};
 use window::{Distribution, Level, Rollup};
@@ -230,7 +228,7 @@ async fn phases(
 
 fn add_windows(total: &mut Rollup, batch: &Kept, monitor: &MonitorId) {
     for (_, bytes) in &batch.records {
-        if let Ok(Some(Kind::Window(window))) = Record::decode(&bytes[..]).map(|it| it.kind)
+        if let Ok(Some(Kind::Window(window))) = rpc::decode_stored(&bytes[..]).map(|it| it.kind)
             && window.monitor_id == monitor.as_str()
         {
             ParsedWindows::parse(window).add_phases_to(total);

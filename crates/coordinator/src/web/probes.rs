@@ -12,7 +12,6 @@ use api_types::history::History;
 use api_types::{ByPhase, Time};
 use model::{Monitor, MonitorId};
 use pages::{Period, Probes, STRIP_INTERVALS, StoredProbe};
-use prost::Message as _;
 use rpc::v1::Record;
 use rpc::v1::record::Kind;
 use store::{DynStore, History as _, Kept, PIECE_MS, Store as _, StoreError};
@@ -279,7 +278,7 @@ impl Search<'_> {
         for (seq, bytes) in &batch.records {
             let key = Key(batch.provenance.received_at_ms, batch.key.position, *seq);
             if self.received.contains(&key)
-                && let Ok(record) = Record::decode(&bytes[..])
+                && let Ok(record) = rpc::decode_stored(&bytes[..])
                 && let Some(probe) = self.convert(key, batch, record).await?
                 && (probe.is_failure() || !self.only_failures)
             {

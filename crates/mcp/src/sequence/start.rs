@@ -63,7 +63,7 @@ impl Sequence {
     /// Starts a probe whose request IDs count from `first_id`. Draw it at random from
     /// [`Self::FIRST_IDS`].
     #[must_use]
-    pub fn with_first_id(plan: Plan, first_id: u32, now: Instant) -> Self {
+    pub(crate) fn with_first_id(plan: Plan, first_id: u32, now: Instant) -> Self {
         Self::with_depth(plan, Depth::Standard, PlanOptions::NONE, first_id, now)
     }
 

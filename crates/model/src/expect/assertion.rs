@@ -156,7 +156,7 @@ impl From<Assertion> for AssertionFields {
 }
 
 impl Assertion {
-    /// The fields that agents before release 0.8.0 cannot evaluate.
+    /// The fields that an agent names in its hello if it can evaluate them.
     pub(crate) const ADDED_FIELDS: [&str; 2] = ["json_path", "not_contains"];
 
     /// Returns those of [`Self::ADDED_FIELDS`] that are set.

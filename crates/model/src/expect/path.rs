@@ -129,7 +129,7 @@ impl FromStr for JsonPath {
         if text.len() > MAX_TEXT_BYTES {
             return Err(invalid("it is too long"));
         }
-        // Agents up to release 0.8.0 reject a whole monitor that has such a path.
+        // An agent of release 0.10.0 rejects a whole monitor that has such a path.
         if text.matches("..").count() > 1 || text.matches('?').count() > 2 {
             return Err(invalid("it may contain at most one `..` and two filters"));
         }

@@ -181,6 +181,15 @@ impl<'de> Visitor<'de> for Seed<'_> {
         self.number(value.into())
     }
 
+    /// Rounds an integer that exceeds 64 bits, as JSON does.
+    fn visit_i128<E: Error>(self, value: i128) -> Result<Node, E> {
+        self.visit_f64(value as f64)
+    }
+
+    fn visit_u128<E: Error>(self, value: u128) -> Result<Node, E> {
+        self.visit_f64(value as f64)
+    }
+
     fn visit_f64<E: Error>(self, value: f64) -> Result<Node, E> {
         let number = Number::from_f64(value);
         self.number(number.ok_or_else(|| E::custom("a number must be finite"))?)

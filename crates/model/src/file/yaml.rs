@@ -1,9 +1,13 @@
 //! Parses YAML 1.2.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use serde::Deserialize as _;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_saphyr::budget::BudgetBreach;
+use serde_saphyr::granit_parser::{Scanner, StrInput, TokenType};
+use serde_saphyr::{Error, TagPolicy};
 
 use super::problem::Position;
 use super::tree::{MAX_TREE_BYTES, ParseError, Seed, VALUE_BYTES, sanitize};
@@ -14,6 +18,19 @@ use crate::fields::Node;
 /// with the maximum number of monitors.
 const MAX_YAML_REPLAYED: usize = 240_000;
 
+/// YAML's standard tags, written with one `!` instead of two.
+const SHORT_TAGS: &[&str] = &[
+    "!binary",
+    "!bool",
+    "!float",
+    "!int",
+    "!map",
+    "!null",
+    "!seq",
+    "!str",
+    "!timestamp",
+];
+
 /// How large a document may be with its aliases expanded. The parser stops at the first excess.
 pub(super) struct Limits {
     /// Maximum number of keys and values.
@@ -21,14 +38,14 @@ pub(super) struct Limits {
     /// Maximum total size of the scalars.
     text_bytes: usize,
     /// Whether to ignore unknown tags. Each alias copies its tags, and no limit counts those copies.
-    allows_unknown_tags: bool,
+    tag_policy: TagPolicy,
 }
 
 /// As much as fits in the memory budget.
 pub(super) const FILE_LIMITS: Limits = Limits {
     nodes: MAX_TREE_BYTES / VALUE_BYTES,
     text_bytes: MAX_TREE_BYTES,
-    allows_unknown_tags: true,
+    tag_policy: TagPolicy::Accept,
 };
 
 /// As much as the API accepts as JSON, where a value takes at least two bytes. The text has a margin
@@ -36,11 +53,12 @@ pub(super) const FILE_LIMITS: Limits = Limits {
 pub(super) const REQUEST_LIMITS: Limits = Limits {
     nodes: MAX_MONITOR_BYTES / 2,
     text_bytes: 2 * MAX_MONITOR_BYTES,
-    allows_unknown_tags: false,
+    tag_policy: TagPolicy::RejectUnsupported,
 };
 
 /// Parses `text` within `limits` and those of `root`.
 pub(super) fn read(text: &str, root: Seed<'_>, limits: &Limits) -> Result<Node, ParseError> {
+    let text = &*with_standard_tags(text);
     let mut node = deserialize(text, root, limits)?;
     // The library gives either the value of a scalar or its spelling, so the spellings need a
     // second pass. That pass fails at a scalar with a tag such as `!!int`. The spellings after it
@@ -49,6 +67,26 @@ pub(super) fn read(text: &str, root: Seed<'_>, limits: &Limits) -> Result<Node, 
         let _ = deserialize(text, Spelling(&mut node), limits);
     }
     Ok(node)
+}
+
+/// Respells tags such as `!binary`, which Ruby writes for `!!binary`. The library would ignore them,
+/// and so read another value.
+fn with_standard_tags(text: &str) -> Cow<'_, str> {
+    if !text.contains('!') {
+        return text.into();
+    }
+    let mut respelled = String::new();
+    let mut copied = 0;
+    for token in Scanner::new(StrInput::new(text)).map_while(Result::ok) {
+        if let (span, TokenType::Tag { .. }) = token.into_parts()
+            && let Some(tag) = span.byte_range()
+            && SHORT_TAGS.contains(&&text[tag.clone()])
+        {
+            respelled += &text[copied..=tag.start];
+            copied = tag.start;
+        }
+    }
+    (respelled + &text[copied..]).into()
 }
 
 fn deserialize<T, S>(text: &str, seed: S, limits: &Limits) -> Result<T, ParseError>
@@ -74,7 +112,9 @@ where
         },
         // In YAML 1.2, `no` is a string and not a boolean.
         strict_booleans: true,
-        reject_unsupported_tags: !limits.allows_unknown_tags,
+        // Nor is `0XFF` a number.
+        lowercase_radix_prefixes_only: true,
+        tag_policy: limits.tag_policy,
         with_snippet: false,
     };
     let result = serde_saphyr::with_deserializer_from_str_with_options(text, options, |input| {
@@ -87,40 +127,49 @@ where
                 line: at.line(),
                 column: at.column(),
             }),
-            detail: sanitize(&simplify_yaml_error(&error.to_string(), limits)),
+            detail: sanitize(&describe(error, limits)),
         }
     })
 }
 
 /// Rewrites a `serde_saphyr` error for users. Removes the position, which is reported separately,
 /// and references to the library's options.
-fn simplify_yaml_error(message: &str, limits: &Limits) -> String {
-    let breach = message
-        .strip_prefix("budget breached: ")
-        .unwrap_or_default();
-    if breach.starts_with("Nodes") || breach.starts_with("ScalarBytes") {
-        return format!(
-            "exceeds the limit of {} KiB of text or {} values once its YAML aliases are expanded; \
-             use fewer aliases or shorter values",
-            limits.text_bytes >> 10,
-            limits.nodes
-        );
+fn describe(error: &Error, limits: &Limits) -> String {
+    const TOO_COMPLEX: &str = "is nested too deeply or expands too many YAML aliases; reduce the \
+        nesting or replace aliases with their values";
+    let error = error.original_error();
+    match error.budget_breach() {
+        Some(BudgetBreach::Nodes { .. } | BudgetBreach::ScalarBytes { .. }) => {
+            return format!(
+                "exceeds the limit of {} KiB of text or {} values once its YAML aliases are \
+                 expanded; use fewer aliases or shorter values",
+                limits.text_bytes >> 10,
+                limits.nodes
+            );
+        }
+        Some(BudgetBreach::Documents { .. }) => {
+            return "contains more than one YAML document; use one file per document".to_owned();
+        }
+        Some(_) => return TOO_COMPLEX.to_owned(),
+        None => {}
     }
-    if message.starts_with("unsupported tag") {
+    if matches!(
+        error,
+        Error::AliasReplayLimitExceeded { .. } | Error::AliasReplayStackDepthExceeded { .. }
+    ) {
+        return TOO_COMPLEX.to_owned();
+    }
+    if matches!(
+        error,
+        Error::UnsupportedTag { .. } | Error::TagNotAllowed { .. }
+    ) {
         return "has an unknown YAML tag; remove the tag, or quote the text that starts with `!`"
             .to_owned();
     }
-    if message.starts_with("budget breached: Documents") {
-        return "contains more than one YAML document; use one file per document".to_owned();
-    }
-    if message.starts_with("budget breached") || message.contains("alias replay") {
-        return "is nested too deeply or expands too many YAML aliases; reduce the nesting or \
-            replace aliases with their values"
-            .to_owned();
-    }
-    if message.starts_with("non-finite float") {
+    if matches!(error, Error::NonFiniteFloat { .. }) {
         return "a number must be finite; if the value is text, put it in quotes".to_owned();
     }
+    let message = error.to_string();
     let cut_markers = [
         ", set DuplicateKeyPolicy",
         " rejected by the configured",
@@ -148,8 +197,18 @@ impl<'de> DeserializeSeed<'de> for Spelling<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, input: D) -> Result<(), D::Error> {
         match self.0 {
-            Node::Bool(_, written) | Node::Number(_, written) => {
+            Node::Bool(_, written) => {
                 *written = Some(String::deserialize(input)?.into());
+                Ok(())
+            }
+            Node::Number(number, written) => {
+                let text = String::deserialize(input)?;
+                if number.is_f64() && text.contains(['x', 'o', 'b']) {
+                    // An integer such as `0xFFFFFFFFFFFFFFFFF` is an ID, which rounding would destroy.
+                    *self.0 = Node::Text(text);
+                } else {
+                    *written = Some(text.into());
+                }
                 Ok(())
             }
             Node::List(_) | Node::Map(_) => input.deserialize_any(self),

@@ -1,7 +1,6 @@
 //! The warnings that a monitor turns off.
 
 use super::{FieldError, MonitorOptions};
-use crate::contract::{ChangeClass, Drift};
 
 const MAX_PATTERNS: usize = 64;
 const MAX_PATTERN_CHARS: usize = 128;
@@ -37,7 +36,6 @@ crate::closed_words! {
 
 impl MonitorOptions {
     /// Returns whether the monitor ignores the changes of some tools or of the instructions.
-    #[doc(hidden)]
     #[must_use]
     pub const fn ignores_part_of_contract(&self) -> bool {
         self.ignore_instructions || !self.ignore_tools.is_empty()
@@ -49,27 +47,6 @@ impl MonitorOptions {
         self.ignore_tools
             .iter()
             .any(|pattern| is_match(pattern, name))
-    }
-
-    /// Returns `drift` without the changes of ignored tools. Changes that it does not list still count.
-    #[must_use]
-    pub fn without_ignored_tools(&self, mut drift: Drift) -> Drift {
-        let ignored = drift.changes.extract_if(.., |change| {
-            change
-                .tool
-                .as_deref()
-                .is_some_and(|tool| self.ignores_tool(tool))
-        });
-        for change in ignored {
-            let count = match change.class {
-                ChangeClass::Breaking => &mut drift.breaking,
-                ChangeClass::SecurityRelevant => &mut drift.security_relevant,
-                ChangeClass::Additive => &mut drift.additive,
-                ChangeClass::Cosmetic => &mut drift.cosmetic,
-            };
-            *count = count.saturating_sub(1);
-        }
-        drift
     }
 }
 

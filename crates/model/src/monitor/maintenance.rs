@@ -14,7 +14,7 @@ const MAX_WINDOWS: usize = 16;
 /// Maximum length of a maintenance reason.
 const MAX_REASON_BYTES: usize = 200;
 /// Maximum length of a maintenance window. For a longer pause, the monitor should be deleted.
-pub const LONGEST_MAINTENANCE: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(crate) const LONGEST_MAINTENANCE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// A maintenance window. Set `from` and `until` for a one-off window, or `cron` and `for` for a
 /// recurring one.

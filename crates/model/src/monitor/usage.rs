@@ -56,7 +56,6 @@ const FIELDS: &[(&str, Role, &[Usage])] = &[
     ("client_cert", Probing, &[Local]),
     ("client_key", Probing, &[Local]),
     ("family", Probing, EVERYWHERE),
-    // Agents of release 0.2.0 would ignore this in an on-demand probe, and report on another protocol.
     ("http", Probing, &[Exporter, Local]),
     ("alt_svc", Probing, &[Exporter, Local]),
     ("trace_context", Probing, &[]),

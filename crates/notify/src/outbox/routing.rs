@@ -65,7 +65,7 @@ pub(super) fn severity(value: &Lenient<IncidentSeverity>) -> IncidentSeverity {
 /// Returns the `scope` of an incident that is about a channel. That channel does not receive the
 /// incident, which would be outdated by the time that the channel works again.
 #[must_use]
-pub fn channel_scope(channel: &str) -> String {
+pub(crate) fn channel_scope(channel: &str) -> String {
     format!("{CHANNEL_SCOPE}{channel}")
 }
 

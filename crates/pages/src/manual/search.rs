@@ -1,4 +1,6 @@
 //! Ranks the sections of the manual for a query, with BM25 and a bonus for titles.
+//!
+//! The crate `bm25` would save few lines, and depends on the unmaintained `fxhash` (RUSTSEC-2025-0057).
 
 use std::collections::{BTreeMap, BTreeSet};
 

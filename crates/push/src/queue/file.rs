@@ -169,7 +169,7 @@ impl File {
     /// Compacts the file, to release the space that a backlog used.
     pub(super) fn shrink(&mut self) -> Result<(), redb::Error> {
         guarded(|| {
-            self.0.get_mut()?.compact()?;
+            self.0.get_mut()?.compact(redb::CompactionMode::Balanced)?;
             Ok(())
         })
     }

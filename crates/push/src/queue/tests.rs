@@ -1,9 +1,9 @@
-use std::io::{Error, ErrorKind, Result};
+use std::io::{Error, ErrorKind};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::*;
 
@@ -25,40 +25,42 @@ impl FakeDisk {
 }
 
 impl StorageBackend for FakeDisk {
-    fn len(&self) -> Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().bytes.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let image = self.0.lock();
         let at = usize::try_from(offset).unwrap();
         let there = image.bytes.get(at..at + out.len());
-        out.copy_from_slice(there.ok_or(ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(there.ok_or(Error::from(ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut image = self.0.lock();
         let len = usize::try_from(len).unwrap();
         if image.is_broken || (len > image.bytes.len() && len > image.capacity) {
-            return Err(ErrorKind::StorageFull.into());
+            return Err(Error::from(ErrorKind::StorageFull).into());
         }
         image.bytes.resize(len, 0);
         Ok(())
     }
 
-    fn sync_data(&self) -> Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut image = self.0.lock();
         if image.is_broken {
-            return Err(Error::from(ErrorKind::StorageFull));
+            return Err(Error::from(ErrorKind::StorageFull).into());
         }
         let at = usize::try_from(offset).unwrap();
         let there = image.bytes.get_mut(at..at + data.len());
-        there.ok_or(ErrorKind::UnexpectedEof)?.copy_from_slice(data);
+        there
+            .ok_or(Error::from(ErrorKind::UnexpectedEof))?
+            .copy_from_slice(data);
         Ok(())
     }
 }

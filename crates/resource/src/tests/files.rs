@@ -1,7 +1,7 @@
 use model::file::{Format, MonitorFile, Source};
 use serde_json::json;
 
-use crate::{Definition, parse_files};
+use crate::{Definition, parse_definitions};
 
 fn parse(files: &[(&str, &str)]) -> Result<(MonitorFile, Vec<Definition>), String> {
     let sources = files.iter().map(|&(name, text)| {
@@ -9,7 +9,9 @@ fn parse(files: &[(&str, &str)]) -> Result<(MonitorFile, Vec<Definition>), Strin
         Source { name, text, format }
     });
     let variable = |name: &str| (name == "URL").then(|| "http://127.0.0.1:9/s3cret\n".to_owned());
-    parse_files(&sources.collect::<Vec<_>>(), &variable).map_err(|error| error.to_string())
+    parse_definitions(&sources.collect::<Vec<_>>(), &variable)
+        .map(|(file, resources)| (file.into(), resources))
+        .map_err(|error| error.to_string())
 }
 
 #[test]

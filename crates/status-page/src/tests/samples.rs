@@ -27,7 +27,9 @@ fn days(age: i64, events: &[(i64, i64, State)]) -> Vec<Day> {
                 .sum()
         };
         Day {
-            date: ago(midnight).to_zoned(jiff::tz::TimeZone::UTC).date(),
+            date: ago(midnight)
+                .to_zoned_datetime(jiff::tz::TimeZone::UTC)
+                .date(),
             operational: overlap(age, age) - time_in(&|state| state != Operational),
             maintenance: time_in(&|state| state == State::Maintenance),
             degraded: time_in(&|state| state == Degraded),

@@ -75,7 +75,7 @@ async fn a_subscriber_with_the_released_schema_follows_the_repaired_one() {
         add_transition(&open(&server).await).await;
         assert_eq!(run("parallax", WITHOUT_PRIMARY_KEY), "0");
         let versions = "SELECT version, oldest_program FROM parallax.schema_info";
-        assert_eq!(run("parallax", versions), "1|1");
+        assert_eq!(run("parallax", versions), "2|2");
         eventually(async {
             while run("copy", "SELECT entries FROM parallax.feed_state") != "1" {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -86,17 +86,12 @@ async fn a_subscriber_with_the_released_schema_follows_the_repaired_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_released_schema_opens_without_migrations_and_during_a_backup() {
+async fn a_schema_without_primary_keys_opens_during_a_backup_and_without_migrations() {
     let Some(server) = Server::start_or_skip() else {
         return;
     };
     create_released_schema(&server, "parallax");
     let url = server.url().parse().unwrap();
-    let unmigrated = Options {
-        migrate: false,
-        ..options()
-    };
-    add_transition(&open_with(&server, &server.url(), unmigrated).await).await;
 
     let database = Database::new(&url, 1, QUERY_TIMEOUT).unwrap();
     let mut backup = database.begin(Vec::new()).await.unwrap();
@@ -106,6 +101,11 @@ async fn the_released_schema_opens_without_migrations_and_during_a_backup() {
     ];
     backup.run(statements).await.unwrap();
     open(&server).await;
+    let unmigrated = Options {
+        migrate: false,
+        ..options()
+    };
+    add_transition(&open_with(&server, &server.url(), unmigrated).await).await;
     let error = migrate_and_repair(&url).await.unwrap_err().to_string();
     assert!(error.contains("running backup"), "{error}");
     assert_eq!(server.sql("parallax", WITHOUT_PRIMARY_KEY).unwrap(), "2");

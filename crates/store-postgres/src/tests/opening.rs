@@ -8,7 +8,8 @@ use store::Kind;
 
 use super::*;
 use crate::database::{Database, QUERY_TIMEOUT};
-use crate::schema::{STEPS, Step, allow_window_parts, allows_window_parts, upgrade};
+use crate::schema::{STEPS, Step, upgrade, was_used_with_schema_1};
+use crate::sql::sql;
 use crate::testing::{self, PASSWORD};
 use crate::{Migration, OpenError, migrate};
 
@@ -132,25 +133,32 @@ async fn an_older_release_runs_after_an_expansion_but_not_after_a_contraction() 
     assert_rejected(migrate(&url).await, "upgrade this coordinator");
 }
 
-/// Release 0.5.0 knows only the first step.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_previous_release_runs_until_window_parts_are_allowed() {
-    let Some(server) = Server::start_or_skip() else {
-        return;
-    };
-    let url = server.url().parse().unwrap();
-    let database = Database::new(&url, 1, QUERY_TIMEOUT).unwrap();
-    upgrade(&database, &STEPS[..1]).await.unwrap();
-    assert_eq!(migrate(&url).await.unwrap(), Migration { from: 1, to: 1 });
-    let store = open(&server).await;
-    assert_eq!(allows_window_parts(&store).await, Ok(false));
-    upgrade(&database, &STEPS[..1]).await.unwrap();
+async fn the_migration_from_schema_1_records_whether_the_database_was_in_use() {
+    for is_used in [false, true] {
+        let Some(server) = Server::start_or_skip() else {
+            return;
+        };
+        let url = server.url().parse().unwrap();
+        let database = Database::new(&url, 1, QUERY_TIMEOUT).unwrap();
+        if is_used {
+            open(&server).await;
+            let first_version =
+                sql("UPDATE parallax.schema_info SET version = 1, oldest_program = 1");
+            database
+                .write(Vec::new(), vec![first_version])
+                .await
+                .unwrap();
+        } else {
+            upgrade(&database, &STEPS[..1]).await.unwrap();
+        }
 
-    allow_window_parts(&store).await.unwrap();
-    assert_eq!(allows_window_parts(&store).await, Ok(true));
-    let refused = upgrade(&database, &STEPS[..1]).await;
-    assert_rejected(refused, "upgrade this coordinator");
-    open(&server).await;
+        assert_eq!(migrate(&url).await.unwrap(), Migration { from: 1, to: 2 });
+        let store = open(&server).await;
+        assert_eq!(was_used_with_schema_1(&store).await, Ok(is_used));
+        let refused = upgrade(&database, &STEPS[..1]).await;
+        assert_rejected(refused, "upgrade this coordinator");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -287,8 +295,7 @@ async fn verifies_the_server_as_sslmode_requires() {
         match expected {
             Err(expected) => assert_rejected(connected, expected),
             Ok(is_encrypted) => {
-                let ssl =
-                    crate::sql::sql("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()");
+                let ssl = sql("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()");
                 let rows = connected.unwrap().read(ssl).await.unwrap();
                 assert_eq!(rows[0].get::<_, bool>(0), is_encrypted, "{query}");
             }
@@ -327,7 +334,7 @@ async fn assert_no_session_state(server: &Server, url: &str, store: &PostgresSto
         let output = psql.args(["-XAt", url, "-c", query]).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "0|0\n");
     }
-    let limit = crate::sql::sql("SELECT current_setting('statement_timeout')");
+    let limit = sql("SELECT current_setting('statement_timeout')");
     assert_eq!(store.read(limit).await.unwrap()[0].get::<_, &str>(0), "5s");
 }
 

@@ -316,12 +316,6 @@ impl Evaluator {
             return; // expired
         }
         let is_abstaining = self.results.ballots[index].is_abstaining;
-        if is_limited && !is_abstaining {
-            self.results.repeat_unavailable(index, began, ttl, now);
-            if self.in_maintenance {
-                self.results.samples.clear();
-            }
-        }
         let votes = self.results.ballots.votes_mut(index);
         // An agent that is rate-limited at once cannot renew its votes about tools, so they must expire.
         let levels = if votes[PROTOCOL].observation.is_limited() {

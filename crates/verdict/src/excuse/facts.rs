@@ -9,7 +9,7 @@ pub struct HostFacts {
     pub is_over_tls: bool,
     /// Whether the step that failed got an HTTP response.
     pub has_http_status: bool,
-    /// `None` for agents up to release 0.8.0.
+    /// `None` if the result has no facts about its host.
     pub durations: Option<Durations>,
     /// How long the canaries' names took to resolve after the probe.
     pub canary_lookup: Option<Ms>,

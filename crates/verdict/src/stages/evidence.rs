@@ -32,8 +32,6 @@ mod samples;
 mod sequential;
 mod vote;
 
-use model::Reason;
-
 use crate::agent_set::AgentSet;
 use crate::excuse::{Examination, Excuse, HostFacts};
 use crate::labels::VerdictCause;
@@ -153,9 +151,6 @@ impl Results {
             .any(|observation| observation.is_fail());
         let unsettled = ballot.unsettled_or_default();
         unsettled.began = Some(seen.began);
-        let is_unavailable = seen.outcome.reason() == Some(Reason::Upstream5xx);
-        let downtime = seen.retry_after.filter(|_| is_unavailable);
-        unsettled.unavailable_until = downtime.map(|downtime| now.saturating_add(downtime));
         unsettled.pending = Some(Pending {
             seq: seen.seq,
             observations,
@@ -210,31 +205,6 @@ impl Results {
         self.ballots[index].is_abstaining = true;
         let votes = self.ballots.votes_mut(index).iter_mut();
         votes.for_each(Vote::clear_connected_failures);
-    }
-
-    /// Counts a slot that an agent skipped after a 503 as another failure, unless some agent has
-    /// succeeded since. Agents of release 0.1.0 pause for the whole `Retry-After` of a 503, so they
-    /// cannot confirm the outage by probing.
-    pub(crate) fn repeat_unavailable(&mut self, index: usize, began: Ms, ttl: Ms, now: Ms) {
-        let unsettled = self.ballots[index].unsettled_mut();
-        let until = unsettled.and_then(|unsettled| unsettled.unavailable_until);
-        if until.is_none_or(|until| began > until) {
-            return;
-        }
-        for level in 0..self.ballots.votes(index).len() {
-            let vote = &self.ballots.votes(index)[level];
-            let is_unavailable = matches!(vote.observation.error(), Some((_, Reason::Upstream5xx)));
-            let has_succeeded =
-                |other: usize| self.ballots.votes(other)[level].last_ok() > Some(vote.first_fail());
-            if is_unavailable
-                && began > vote.began()
-                && self.ballots.set_of(has_succeeded).is_empty()
-            {
-                self.record_sample(index, level, vote.observation, began, 503);
-                let vote = &mut self.ballots.votes_mut(index)[level];
-                vote.record(vote.observation, began, now, ttl, vote.is_fully_attested);
-            }
-        }
     }
 
     /// Discards the absent agents' usual latency if another has become usual.

@@ -38,11 +38,11 @@ async fn pruning_keeps_a_monitor_that_is_too_deep_to_export() {
 
     let before = rig.get("monitors").await;
     for (export, file) in [
-        ("export", "all.yaml"),
-        ("export", "all.toml"),
-        ("monitor export --source git", "all.json"),
+        ("export --output", "all.yaml"),
+        ("export --output", "all.toml"),
+        ("monitor export --source git --file", "all.json"),
     ] {
-        rig.parallax(&format!("{export} --file {file}")).await;
+        rig.parallax(&format!("{export} {file}")).await;
         let printed = rig
             .parallax(&format!("apply {file} --source git --prune"))
             .await;

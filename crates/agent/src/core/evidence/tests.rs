@@ -60,41 +60,23 @@ async fn suspend_time_counts_towards_record_timestamps() {
     assert_eq!(spooled(&core).len(), 2);
 }
 
-/// The agent connects to a new coordinator, loses it, and then connects to an older one.
 #[tokio::test]
-async fn windows_share_a_record_only_after_the_coordinator_accepts_parts() {
+async fn the_windows_of_a_monitor_share_a_record() {
     let (mut core, _inbox) = core(config());
     let lane = "docs".parse::<model::MonitorId>().unwrap().lane();
-    let records_for_three_windows = |core: &mut Core| {
-        let before = core.spool.end(lane);
-        for step in [None, Some(model::Step::Discover), Some(model::Step::Ping)] {
-            let series = window::Series {
-                monitor: "docs".to_owned(),
-                step,
-                phase: None,
-                warm: false,
-            };
-            core.windows.recorder.record(&series, 900, before, now());
-        }
-        core.windows.recorder.close_all();
-        core.spool_windows();
-        core.spool.end(lane) - before
-    };
-    let open = |core: &mut Core, accepts_window_parts| {
-        let opened = v1::ReportOpened {
-            accepts_window_parts,
-            ..Default::default()
+    let before = core.spool.end(lane);
+    for step in [None, Some(model::Step::Discover), Some(model::Step::Ping)] {
+        let series = window::Series {
+            monitor: "docs".to_owned(),
+            step,
+            phase: None,
+            warm: false,
         };
-        let requests = tokio::sync::mpsc::channel(1).0;
-        core.open(OpenedStream { opened, requests });
-    };
-    assert_eq!(records_for_three_windows(&mut core), 3);
-    open(&mut core, true);
-    assert_eq!(records_for_three_windows(&mut core), 1);
-    core.handle_link(crate::link::LinkEvent::Down);
-    assert_eq!(records_for_three_windows(&mut core), 1);
-    open(&mut core, false);
-    assert_eq!(records_for_three_windows(&mut core), 3);
+        core.windows.record(&series, 900, before, now());
+    }
+    core.windows.close_all();
+    core.spool_windows();
+    assert_eq!(core.spool.end(lane), before + 1);
 }
 
 #[tokio::test]

@@ -23,7 +23,6 @@ fn request(monitor: &str) -> v1::ConfirmationRequest {
         monitor_id: monitor.to_owned(),
         generation: 3,
         to_step: String::new(),
-        timeout_ms: 3000,
         with_calls: true,
         is_complete: false,
     }
@@ -65,7 +64,7 @@ async fn confirmation_runs_immediately_and_is_spooled_with_an_attestation() {
         (attestation.canaries_asked, attestation.others_asked),
         (0, 0)
     );
-    assert!(core.windows.recorder.poll_timeout().is_none() && core.probes.is_empty());
+    assert!(core.windows.poll_timeout().is_none() && core.probes.is_empty());
 }
 
 #[tokio::test]

@@ -16,7 +16,6 @@ use crate::{Diagnosis, Findings, MonitorState, Tracker};
 struct Fleet {
     now: Ms,
     verdict: Verdict,
-    lists_findings: bool,
 }
 
 type Answer<T> = Result<Option<T>, ()>;
@@ -40,9 +39,6 @@ impl Facts<()> for Fleet {
     }
     fn monitor_count(&self, _: &str) -> Option<usize> {
         Some(3)
-    }
-    fn lists_findings(&self, _: &str) -> bool {
-        self.lists_findings
     }
     async fn monitor_info(&self, _: &str) -> Answer<MonitorInfo> {
         Ok(Some(MonitorInfo::default()))
@@ -90,7 +86,6 @@ impl World {
             fleet: Fleet {
                 now: START,
                 verdict: Verdict::Up,
-                lists_findings: true,
             },
             states: BTreeMap::new(),
         }
@@ -237,9 +232,8 @@ fn a_restart_or_a_missing_list_changes_no_warning() {
 #[test]
 fn a_warning_of_an_older_release_stands_for_its_finding() {
     let mut world = World::new();
-    world.fleet.lists_findings = false;
-    world.judge(Verdict::Degraded, "5c", "latency", "eu");
-    world.fleet.lists_findings = true;
+    // Only a verdict of another rule still opens such a warning.
+    world.judge(Verdict::Degraded, "5", "latency", "eu");
     world.find("a", SlowNetwork, "eu");
     world.judge(Verdict::Degraded, "5d", "latency", "eu");
     world.wait(2 * MINUTE);

@@ -28,15 +28,3 @@ pub(crate) fn other_addresses(detail: &AgentListDetail) -> Option<String> {
         Vec::from_iter(clauses).join(", and ")
     ))
 }
-
-/// Returns a sentence about the connected agents that are too old to report their address.
-pub(super) fn unknown_addresses(detail: &AgentListDetail) -> Option<String> {
-    // An older coordinator knows the address of no agent.
-    detail.endpoint.as_ref()?;
-    let mut agents = Vec::from_iter(&detail.list.agents);
-    agents.retain(|agent| agent.connected && !detail.dialled.contains_key(&agent.id));
-
-    let names = join(agents.iter().map(|agent| &agent.id), ", ");
-    (!agents.is_empty())
-        .then(|| format!("unknown address: {names}; only newer agents report which one they dial"))
-}

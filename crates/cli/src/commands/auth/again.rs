@@ -12,19 +12,19 @@ use url::{Url, form_urlencoded};
 use super::Error;
 use super::browser::Browser;
 use super::loopback::Loopback;
-use crate::api::{self, Options, Request, monitor_path};
+use crate::api::{Options, Request, monitor_path};
 use crate::style;
 
 /// Longer than the coordinator's limit for these requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Runs the login. Returns `None` if the coordinator is too old for it.
+/// Runs the login.
 pub(super) async fn log_in(
     api: &Options,
     id: &MonitorId,
     browser: &Browser<'_>,
     scope: Option<String>,
-) -> Result<Option<SavedServerLogin>, Error> {
+) -> Result<SavedServerLogin, Error> {
     let post = |path| Request::post(&monitor_path(id.as_str(), path)).timeout(REQUEST_TIMEOUT);
     let mut loopback = browser.options.loopback().await?;
     let request = ServerLoginRequest {
@@ -32,10 +32,8 @@ pub(super) async fn log_in(
         scope,
         consent: browser.options.consent,
     };
-    let login: ServerLogin = match api.call(&post("/logins").json(&request)).await {
-        Err(api::Error::Refused { kind, .. }) if kind.ends_with(":not-found") => return Ok(None),
-        result => result.map_err(Error::Repeat)?,
-    };
+    let started = api.call(&post("/logins").json(&request)).await;
+    let login: ServerLogin = started.map_err(Error::Repeat)?;
 
     let url: Url = login.url.parse().map_err(std::io::Error::other)?;
     let sent = |name| parameter(url.query().unwrap_or_default(), name).unwrap_or_default();
@@ -57,9 +55,7 @@ pub(super) async fn log_in(
     let callback = ServerLoginCallback {
         query: query.expose().to_owned(),
     };
-    Ok(Some(
-        api.call(&post("/login-callbacks").json(&callback)).await?,
-    ))
+    Ok(api.call(&post("/login-callbacks").json(&callback)).await?)
 }
 
 /// Returns a callback's query if it has a code for this login. The coordinator checks the rest.

@@ -207,7 +207,7 @@ fn gitops(detail: &IncidentDetail) -> String {
         let states = states.filter_map(|(name, state)| Some(format!("{name} {}", state?)));
         states.collect::<Vec<_>>().join(", ")
     };
-    // An older coordinator knows only the state of the incident's deploy.
+    // Without a report on any object, only the deploy has a state.
     if let (true, Some(deploy)) = (detail.gitops.is_empty(), &detail.incident.deploy) {
         return prose(&states(deploy.sync.as_ref(), deploy.health.as_ref()));
     }

@@ -4,7 +4,7 @@
 //! sync. A Job therefore runs this command in the cluster.
 
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::Args;
 use http::StatusCode;
@@ -125,7 +125,7 @@ fn keys() -> Result<Value, Error> {
 /// Generates a certificate for `hosts`. The key of its CA is discarded, so a client that trusts the
 /// CA trusts nothing but this certificate.
 fn certificate(hosts: &[String]) -> Result<Value, rcgen::Error> {
-    let now = SystemTime::from(telemetry::clock::wall());
+    let now = telemetry::clock::wall_as_system_time();
     let named = |mut params: CertificateParams, name: &str| {
         params.distinguished_name.push(DnType::CommonName, name);
         params.not_before = (now - BACKDATED).into();

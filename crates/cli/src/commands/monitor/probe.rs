@@ -86,10 +86,5 @@ async fn request(args: &ProbeArgs) -> Result<MonitorProbe, api::Error> {
         path = with_query(&path, &[("regions", args.regions.join(","))]);
     }
     let request = Request::post(&path).timeout(REQUEST_TIMEOUT);
-    match args.api.call(&request).await {
-        Err(api::Error::Refused { kind, .. }) if kind.ends_with(":not-found") => {
-            Err(api::Error::Unsupported("probing a monitor by name"))
-        }
-        result => result,
-    }
+    args.api.call(&request).await
 }

@@ -5,7 +5,7 @@ use model::{MonitorDefinition, MonitorId, has_assertion, slow_call};
 
 use super::Error;
 use super::probe::{REQUEST_TIMEOUT, evaluate};
-use crate::api::{self, Options, Request, monitor_path};
+use crate::api::{Options, Request, monitor_path};
 use crate::data_format::DataFormat;
 use crate::human::{next_command, tools};
 use crate::results::ToolDetails;
@@ -20,12 +20,7 @@ pub(super) async fn run(
     spec: &MonitorDefinition,
 ) -> Result<String, Error> {
     let request = Request::post(&monitor_path(id.as_str(), "/trials")).timeout(REQUEST_TIMEOUT);
-    let trial: MonitorTrial = match api.call(&request.json(&spec.written())).await {
-        Err(api::Error::Refused { kind, .. }) if kind.ends_with(":not-found") => {
-            return Err(api::Error::Unsupported("--try").into());
-        }
-        result => result?,
-    };
+    let trial: MonitorTrial = api.call(&request.json(&spec.written())).await?;
 
     let results = trial.reports.probe.results.iter();
     let reports = Vec::from_iter(results.filter_map(|result| result.report.as_ref()));

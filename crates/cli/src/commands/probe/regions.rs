@@ -266,7 +266,6 @@ fn is_transient(error: &api::Error) -> bool {
         api::Error::Refused { status, .. } => status.is_server_error() || is_rate_limited(error),
         api::Error::Key { .. }
         | api::Error::Login(_)
-        | api::Error::Unsupported(_)
         | api::Error::IdToken(_)
         | api::Error::Setup(_)
         | api::Error::UnexpectedResponse(_)

@@ -16,7 +16,6 @@ pub(super) struct AddArgs {
     /// Count the probes of these monitors
     #[arg(
         long,
-        alias = "monitors",
         value_name = "NAME,…",
         value_delimiter = ',',
         required_unless_present = "label",

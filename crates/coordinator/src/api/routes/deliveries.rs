@@ -60,10 +60,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "The `next_cursor` of the previous page",
             json!({ "type": "string" }),
         )
-        .query_rules(&[
-            QueryRule::AllowRepeated,
-            QueryRule::Alias("after", "cursor"),
-        ])
+        .query_rules(&[QueryRule::AllowRepeated])
         .response::<DeliveryList>(OK)
         .errors(&[StatusCode::BAD_REQUEST]),
         Operation::post(

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use store::DynStore;
-use store_postgres::{PostgresStore, allows_window_parts};
+use store_postgres::{PostgresStore, was_used_with_schema_1};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{Process, window_parts};
+use super::Process;
 use crate::access::callers::Access;
 use crate::api::front::Front;
 use crate::app::builder::Settings;
@@ -75,8 +75,8 @@ pub(super) async fn read_pages(
     store: &PostgresStore,
 ) -> Result<(resource::ResourceSet, PrivateNames), store::StoreError> {
     let shared = DynStore::new(store.clone());
-    // Window parts came in the same release as pages on `http-listen`.
-    if !allows_window_parts(store).await? {
+    // Schema 2 came in the same release as pages on `http-listen`.
+    if was_used_with_schema_1(store).await? {
         shared_port::record_older_pages(&shared).await?;
     }
 
@@ -128,16 +128,11 @@ pub(super) struct OtherReplicas {
     peers: Arc<Peers>,
     view: watch::Receiver<Arc<View>>,
     names: watch::Receiver<BTreeSet<String>>,
-    accepts_window_parts: watch::Receiver<bool>,
 }
 
 impl OtherReplicas {
     /// Starts following the members of the cluster.
-    pub(super) fn start(
-        process: &Process,
-        store: &PostgresStore,
-        tasks: &mut TaskGroup,
-    ) -> Arc<Self> {
+    pub(super) fn start(process: &Process, tasks: &mut TaskGroup) -> Arc<Self> {
         let (id, mut view) = (process.peers.id().to_owned(), process.view.subscribe());
         let others = move |view: &View| -> BTreeSet<String> {
             view.live().filter(|it| it.id != id).map(name).collect()
@@ -149,11 +144,7 @@ impl OtherReplicas {
                 sender.send_if_modified(|names| std::mem::replace(names, latest.clone()) != latest);
             }
         });
-        let (accepts, accepts_window_parts) = watch::channel(false);
-        let negotiation = window_parts::negotiate(store.clone(), process.view.subscribe(), accepts);
-        tasks.spawn("window-parts", negotiation);
         Arc::new(Self {
-            accepts_window_parts,
             peers: Arc::clone(&process.peers),
             view: process.view.subscribe(),
             names,
@@ -168,10 +159,6 @@ fn name(replica: &Replica) -> String {
 impl Replicas for OtherReplicas {
     fn others(&self) -> watch::Receiver<BTreeSet<String>> {
         self.names.clone()
-    }
-
-    fn accepts_window_parts(&self) -> watch::Receiver<bool> {
-        self.accepts_window_parts.clone()
     }
 
     fn open(&self, replica: &str) -> Pipe {

@@ -149,7 +149,7 @@ fn start(
         .set_data_plane(Arc::clone(&shards), Arc::clone(&data.exporter));
     process.evidence.send_replace(Some(Evidence {
         intake: intake(data),
-        replicas: Some(OtherReplicas::start(process, store, tasks)),
+        replicas: Some(OtherReplicas::start(process, tasks)),
     }));
     shards
 }

@@ -119,7 +119,7 @@ impl InProcess {
             &member.agent,
             0,
             request.der(),
-            now.into(),
+            telemetry::clock::wall_as_system_time(),
             CERTIFICATE_LIFETIME,
         )?;
         let enrolled = roster::enrol(store, &token, &issued, unix_ms(now)).await?;

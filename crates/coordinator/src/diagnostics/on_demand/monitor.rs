@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::monitor::{HttpVersions, Timeout};
+use model::monitor::Timeout;
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
 use model::{Monitor, MonitorDefinition, MonitorSpec, Usage, required_capabilities};
 use rpc::{encode_probe, v1};
@@ -90,16 +90,12 @@ impl OnDemandRunner {
     /// Makes the agents unavailable that would silently ignore a field, and so report a failure
     /// that the monitor does not have.
     pub(super) fn exclude_outdated(&self, spec: &MonitorDefinition, members: &mut [Candidate]) {
-        let is_basic = spec.authorization.is_none()
-            && spec.client_key.is_none()
-            && spec.http == HttpVersions::Any;
         let options = required_capabilities(spec);
         for member in members {
             let agent = &member.location.agent;
-            let is_able = (is_basic || self.commands.has_complete_on_demand(agent))
-                && options
-                    .iter()
-                    .all(|it| self.commands.knows_option(agent, it));
+            let is_able = options
+                .iter()
+                .all(|it| self.commands.knows_option(agent, it));
             if matches!(member.availability, Availability::Ready(_)) && !is_able {
                 member.availability = Availability::Unavailable(
                     Absence::NotSupported,
@@ -163,7 +159,7 @@ fn reduce(full: &MonitorDefinition, may_write: bool) -> (MonitorDefinition, Vec<
     let (mut spec, mut notes) = (full.clone(), Vec::new());
     let mut omitted = Usage::OnDemand.omitted(full);
     omitted.retain(|field| ["contract", "trace_context", "trace_header"].contains(&field.as_str()));
-    // An older agent could not run a probe that has this option.
+    // An on-demand probe has no trace.
     spec.options.trace_header = false;
     // This test takes longer than a person waits.
     omitted.extend(spec.idle_stream.take().map(|_| "idle_stream".to_owned()));

@@ -48,7 +48,7 @@ impl OnDemandRunner {
             ended = tokio::time::timeout_at(deadline, response_rx) => match ended {
                 Ok(Ok(result)) => {
                     let report = response::read(result.clone(), url)?;
-                    self.on_demand.tools.record(&result, &report);
+                    self.on_demand.tools.record(&result);
                     Ok(report)
                 }
                 Ok(Err(_)) => Err(lost("disconnected before it responded")),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::monitor::{FieldError, Timeout};
+use model::monitor::FieldError;
 use model::regional::{Absence, NoReport, RegionalProbe, RegionalResult};
 use model::{Monitor, MonitorDefinition, Report, Step};
 use rpc::{encode_probe, v1};
@@ -172,7 +172,6 @@ impl OnDemandRunner {
                 monitor_id: monitor.id.to_string(),
                 generation: monitor.generation,
                 to_step: to_step.to_string(),
-                timeout_ms: millis(spec.timeout(Timeout::Total).duration()),
                 with_calls,
                 is_complete: false,
             };
@@ -208,20 +207,17 @@ impl OnDemandRunner {
     /// Returns all agents that are not revoked, with their availability.
     pub(super) async fn members(&self) -> Result<Vec<Candidate>, StoreError> {
         let now = tokio::time::Instant::now().into_std();
-        let availability = |agent: &str| match self.commands.runs_on_demand(agent) {
-            None => Availability::Unavailable(Absence::NoAgent, "is not connected"),
-            Some(_) if !self.fleet.is_alive(agent, now) => {
-                Availability::Unavailable(Absence::NoAgent, "is not responding or is shutting down")
-            }
-            Some(_) if self.status.fault(agent).0.is_some() => Availability::Unavailable(
-                Absence::NoAgent,
-                "has a fault, so its results would be unreliable",
-            ),
-            Some(false) => Availability::Unavailable(
-                Absence::NotSupported,
-                "runs a release that does not support on-demand probes; upgrade it",
-            ),
-            Some(true) => Availability::Ready(self.on_demand.pending_count(agent)),
+        let availability = |agent: &str| {
+            let obstacle = if !self.commands.is_connected(agent) {
+                "is not connected"
+            } else if !self.fleet.is_alive(agent, now) {
+                "is not responding or is shutting down"
+            } else if self.status.fault(agent).0.is_some() {
+                "has a fault, so its results would be unreliable"
+            } else {
+                return Availability::Ready(self.on_demand.pending_count(agent));
+            };
+            Availability::Unavailable(Absence::NoAgent, obstacle)
         };
         let members = roster::members(&self.store).await?.into_iter();
         let members = members.filter(|member| member.revoked_at_ms.is_none());

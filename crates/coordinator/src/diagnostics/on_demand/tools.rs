@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use model::{Report, ResultPreview, TrialTools};
+use model::{ResultPreview, TrialTools};
 use parking_lot::Mutex;
 use rpc::v1::OnDemandResult;
 use rpc::v1::on_demand_result::Result as AgentResult;
@@ -26,11 +26,11 @@ struct Run {
 
 impl RecentTools {
     /// Records the tools and results in a valid report, unless another agent of the run has supplied more.
-    pub(super) fn record(&self, result: &OnDemandResult, report: &Report) {
+    pub(super) fn record(&self, result: &OnDemandResult) {
         let Some(AgentResult::ReportJson(json)) = &result.result else {
             return;
         };
-        let found = serde_json::from_slice(json).unwrap_or_else(|_| TrialTools::named_in(report));
+        let found: TrialTools = serde_json::from_slice(json).unwrap_or_default();
         if found.tool_definitions.is_empty() {
             return;
         }

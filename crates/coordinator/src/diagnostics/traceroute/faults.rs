@@ -35,10 +35,10 @@ struct Fault {
 impl Tracer {
     /// Queues traces if a network problem could explain a transition.
     pub(crate) fn handle_transition(self: &Arc<Self>, monitor: &str, change: &Transition) {
-        let (Ok(id), Some(row)) = (monitor.parse(), self.status.summaries().get(monitor)) else {
+        let (Ok(id), Some(_)) = (monitor.parse(), self.status.summaries().get(monitor)) else {
             return;
         };
-        let has_finding = change.verdict == Verdict::Degraded && row.summary.lists_findings;
+        let has_finding = change.verdict == Verdict::Degraded;
         if has_finding || !selection::may_be_network_problem(change) {
             return;
         }

@@ -55,8 +55,8 @@ impl Drop for Ticket {
 impl Tracer {
     /// Returns an agent's identity if it is connected and supports traces.
     pub(super) fn capable(&self, agent: &str) -> Option<Identity> {
-        let is_capable = self.commands.supports_traces(agent)
-            && self.fleet.is_alive(agent, Instant::now().into_std());
+        let is_capable =
+            self.commands.can_trace(agent) && self.fleet.is_alive(agent, Instant::now().into_std());
         is_capable.then(|| self.fleet.identity(agent))?
     }
 

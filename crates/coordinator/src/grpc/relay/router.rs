@@ -115,7 +115,7 @@ impl Router {
     }
 
     /// Schedules a new session, unless one is already scheduled.
-    pub(super) fn schedule_session(&mut self, now: Instant) {
+    fn schedule_session(&mut self, now: Instant) {
         self.next_session_at.get_or_insert(now + RESEND_DELAY);
     }
 

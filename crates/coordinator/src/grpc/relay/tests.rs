@@ -36,7 +36,6 @@ struct Cluster {
     sessions: Mutex<[Vec<JoinHandle<()>>; 3]>,
     /// The replica that accepts connections but reads nothing.
     frozen: watch::Sender<Option<usize>>,
-    accepts_window_parts: watch::Sender<bool>,
 }
 
 /// The cluster as one replica sees it.
@@ -46,10 +45,6 @@ impl Replicas for View {
     fn others(&self) -> watch::Receiver<BTreeSet<String>> {
         let others = (0..3).filter(|index| *index != self.1);
         watch::channel(others.map(|index| index.to_string()).collect()).1
-    }
-
-    fn accepts_window_parts(&self) -> watch::Receiver<bool> {
-        self.0.accepts_window_parts.subscribe()
     }
 
     fn open(&self, replica: &str) -> Pipe {
@@ -103,7 +98,6 @@ impl Cluster {
             store,
             sessions: Mutex::default(),
             frozen: watch::Sender::new(None),
-            accepts_window_parts: watch::Sender::new(false),
         };
         assert_eq!((0..3).map(lane).collect::<BTreeSet<_>>().len(), 3);
         for index in 0..3 {
@@ -516,15 +510,4 @@ async fn the_leader_receives_paths_and_rejections_of_all_lanes() {
     assert_eq!(agent.acknowledged().await, [3, 4, 0]);
     assert_eq!(agent.acknowledged().await, [5, 5, 5]);
     assert_eq!(*leader.0.lock(), [("paths", 3), ("rejections", 2)]);
-}
-
-#[tokio::test]
-async fn a_connected_agent_learns_when_window_parts_are_accepted() {
-    let (cluster, mut agent) = started().await;
-    assert!(!agent.opened.accepts_window_parts);
-    for is_accepted in [true, false] {
-        cluster.accepts_window_parts.send_replace(is_accepted);
-        assert_eq!(agent.reopened().await, [2, 2, 2]);
-        assert_eq!(agent.opened.accepts_window_parts, is_accepted);
-    }
 }

@@ -13,7 +13,7 @@ type Queue = mpsc::Sender<Result<v1::WatchResponse, Status>>;
 #[derive(Debug)]
 pub(crate) struct EncryptingSender {
     queue: Queue,
-    /// The agent's public key. Empty for older agents that do not send one.
+    /// The agent's public key.
     key: Vec<u8>,
 }
 
@@ -21,10 +21,8 @@ impl EncryptingSender {
     /// Creates a sender that uses the key in the agent's hello message.
     pub(crate) fn new(queue: Queue, hello: &v1::WatchHello) -> Result<Self, Status> {
         let key = hello.sealing_key.clone();
-        if !key.is_empty() {
-            // Validate the key now instead of failing on the first credential.
-            vault::seal_to(&key, b"", b"").map_err(|_| invalid_key())?;
-        }
+        // Validate the key now instead of failing on the first credential.
+        vault::seal_to(&key, b"", b"").map_err(|_| invalid_key())?;
         Ok(Self { queue, key })
     }
 
@@ -43,7 +41,6 @@ impl EncryptingSender {
 
     fn encrypt(&self, message: &mut Message) -> Result<(), Status> {
         let items = match message {
-            _ if self.key.is_empty() => return Ok(()),
             Message::Snapshot(snapshot) => &mut snapshot.items,
             Message::Delta(delta) => &mut delta.upserts,
             Message::OnDemand(request) => {
@@ -141,13 +138,11 @@ mod tests {
         assert_eq!(credential.headers[0].value, b"s3cret");
         let certificate = credential.client_certificate.unwrap();
         assert_eq!(certificate.key_pem, b"s3cret key");
-        // An older agent without a key receives credentials that are protected only by TLS.
-        assert_eq!(received_probe(Vec::new()).await.access_token, b"s3cret too");
     }
 
     #[test]
     fn rejects_an_invalid_key_immediately() {
-        for sealing_key in [vec![1; 31], vec![0; 32]] {
+        for sealing_key in [Vec::new(), vec![1; 31], vec![0; 32]] {
             let hello = v1::WatchHello {
                 sealing_key,
                 ..Default::default()

@@ -1,16 +1,40 @@
-//! Records the address and the settings of an agent that opens a watch stream.
+//! Checks the release of an agent that opens a watch stream, and records its address and settings.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rpc::{DIALLED_METADATA, unknown_options, v1};
 use tokio::time::Instant;
+use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use crate::fleet::capabilities::CLIENT_CERT;
+use crate::base::log_cap::capped;
 use crate::fleet::failure_domains;
 use crate::identity::tls::AgentCertificate;
 use crate::state::AppState;
+
+/// Refuses an agent that is older than every supported release. Its spool is not affected.
+pub(super) fn check_release(
+    state: &AppState,
+    agent: &str,
+    hello: &v1::WatchHello,
+) -> Result<(), Status> {
+    if hello.confirms_completely {
+        return Ok(());
+    }
+    let version = model::text::line(&hello.agent_version, 40);
+    capped!(
+        warn,
+        state.agents.log_caps,
+        agent,
+        "refused an agent that is older than 0.10.0; upgrade it",
+        %version
+    );
+    Err(Status::failed_precondition(
+        "this coordinator needs agents of 0.10.0 or later; upgrade the agent, and keep its state \
+         directory, so that it then uploads its buffered results",
+    ))
+}
 
 /// Stores the address of an agent in the background, so that a slow store cannot delay its schedule.
 pub(super) fn record_address(state: &Arc<AppState>, agent: &str, certificate: &AgentCertificate) {
@@ -35,13 +59,6 @@ pub(super) fn record_address(state: &Arc<AppState>, agent: &str, certificate: &A
     });
 }
 
-/// Returns the monitor fields that an agent is too old to apply.
-pub(super) fn unsupported_fields(hello: &v1::WatchHello) -> Vec<&'static str> {
-    let mut fields = unknown_options(hello);
-    fields.extend((!hello.shows_certificates).then_some(CLIENT_CERT));
-    fields
-}
-
 /// Records an agent's network and the settings that it reports when it opens a stream.
 pub(super) fn record_settings(
     state: &AppState,
@@ -56,7 +73,7 @@ pub(super) fn record_settings(
     let resolver = failure_domains::resolver(&hello.name_servers);
     let fleet = &state.agents.fleet;
     fleet.set_network(agent, network, resolver);
-    fleet.set_unsupported_fields(agent, unsupported_fields(hello));
+    fleet.set_unsupported_fields(agent, unknown_options(hello));
     let allow = metadata.get(rpc::ALLOW_METADATA);
     let allow = allow.and_then(|value| value.to_str().ok());
     let now = Instant::now().into_std();

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
 use model::{MonitorId, Outcome, Reason};
-use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
 use store::{EvidenceKey, History as _, Kept, RollupKey, Store as _, StoreError};
@@ -131,7 +130,7 @@ impl<'a> Aggregator<'a> {
             if self.level == Level::Minute && is_window(bytes) {
                 continue;
             }
-            let Ok(record) = v1::Record::decode(&bytes[..]) else {
+            let Ok(record) = rpc::decode_stored(&bytes[..]) else {
                 tracing::warn!("a stored record is corrupt and is left out of the rollups");
                 continue;
             };
@@ -160,7 +159,7 @@ impl<'a> Aggregator<'a> {
             for batch in &page.unwrap_or_default() {
                 let origin = self.origin(batch);
                 for (_, bytes) in batch.records.iter().filter(|it| !is_window(&it.1)) {
-                    if let Ok(record) = v1::Record::decode(&bytes[..])
+                    if let Ok(record) = rpc::decode_stored(&bytes[..])
                         && let Some(Kind::Attestation(test)) = record.kind
                     {
                         self.self_test(origin, &test);

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::header::RETRY_AFTER;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use parking_lot::Mutex;
-use telemetry::clock::wall;
+use telemetry::clock::wall_as_system_time;
 
 use super::schedule::MAX_RETRY_AFTER;
 
@@ -48,12 +48,14 @@ impl Transport {
             ..Fetch::new(head.method, &url)
         };
         let mut answer = fetch(&self.dialer, Origin::Operator, request).await?;
-        let retry_after = answer.retry_after(Some(wall().into())).map(|delay| {
-            delay
-                .as_secs()
-                .min(MAX_RETRY_AFTER.unsigned_abs())
-                .cast_signed()
-        });
+        let retry_after = answer
+            .retry_after(Some(wall_as_system_time()))
+            .map(|delay| {
+                delay
+                    .as_secs()
+                    .min(MAX_RETRY_AFTER.unsigned_abs())
+                    .cast_signed()
+            });
         *self.retry_after.lock() = retry_after;
         if let Some(seconds) = retry_after {
             // The library panics if the delay overflows its clock.

@@ -201,7 +201,7 @@ mod tests {
     /// Checks which roots are trusted and which root signs in each stage.
     #[tokio::test]
     async fn roots_overlap_and_survive_a_restart() {
-        let now = telemetry::clock::wall().into();
+        let now = telemetry::clock::wall_as_system_time();
         let store = DynStore::new(MemoryStore::new(0));
         let ca = CaManager::open(&store, now).await.unwrap();
         let old = ca.roots().current().pin();

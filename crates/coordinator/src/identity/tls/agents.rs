@@ -87,7 +87,7 @@ impl AgentTls {
     pub(crate) async fn run(mut self, mut roots: watch::Receiver<Arc<Roots>>) {
         loop {
             let current = Arc::clone(&roots.borrow_and_update());
-            self.renew_if_due(&current, telemetry::clock::wall().into());
+            self.renew_if_due(&current, telemetry::clock::wall_as_system_time());
             if let Ok(Err(_)) = tokio::time::timeout(RENEWAL_CHECK_INTERVAL, roots.changed()).await
             {
                 return; // The coordinator has shut down.

@@ -136,7 +136,7 @@ fn for_each_stored(
         if is_window(&bytes) {
             continue;
         }
-        match v1::Record::decode(&bytes[..]) {
+        match rpc::decode_stored(&bytes[..]) {
             Ok(mut record) => {
                 // The record may be older than the monitor's setting.
                 quotes::screen_record(states, &mut record);

@@ -1,7 +1,7 @@
 //! Compares stored tool lists for a monitor.
 
 use contract::{
-    Standing, Surface, change_id_without, diff_with_findings, diff_with_findings_without,
+    Standing, Surface, change_id, diff_with_findings, diff_with_findings_without,
     earlier_breaking_list, restart_breaking,
 };
 use model::MonitorOptions;
@@ -131,7 +131,7 @@ fn compare(old: &Surface, new: &Surface, options: &MonitorOptions) -> Comparison
     };
 
     Comparison {
-        id: change_id_without(old, new, options),
+        id: change_id(old, new, options),
         drift,
         unignored,
     }

@@ -7,7 +7,7 @@ use croner::errors::CronError;
 use croner::parser::{CronParser, Seconds, Year};
 use croner::time::{CivilDate, CivilDateTime, CivilTime, CronDateTime, Resolution, Weekday};
 use jiff::tz::{AmbiguousOffset, TimeZone};
-use jiff::{SignedDuration, Timestamp, Zoned};
+use jiff::{SignedDuration, Timestamp, ZonedDateTime};
 use model::monitor::{FieldError, WindowSpec};
 
 /// Number of occurrences that are checked to verify that a window ends before it starts again.
@@ -75,7 +75,7 @@ impl Window {
             .unwrap_or_default();
         let duration = SignedDuration::try_from(duration).unwrap_or(SignedDuration::ZERO);
         let mut last: Option<Timestamp> = None;
-        let mut at = Local(CHECK_START.to_zoned(zone.clone()));
+        let mut at = Local(CHECK_START.to_zoned_datetime(zone.clone()));
         for _ in 0..CHECKED_OCCURRENCES {
             at = cron
                 .find_next_occurrence(&at, false)
@@ -108,7 +108,7 @@ impl Window {
                 duration,
                 reason,
             } => {
-                let local = Local(now.to_zoned(zone.clone()));
+                let local = Local(now.to_zoned_datetime(zone.clone()));
                 let last = cron.find_previous_occurrence(&local, true);
                 let last = last.map(|last| last.0.timestamp());
                 let until = last
@@ -142,7 +142,7 @@ pub(crate) fn problems(windows: &[WindowSpec]) -> Vec<FieldError> {
 
 /// Adapts a zoned time to `croner`, including daylight saving time transitions.
 #[derive(Debug, Clone)]
-struct Local(Zoned);
+struct Local(ZonedDateTime);
 
 fn to_jiff(civil: CivilDateTime) -> Option<jiff::civil::DateTime> {
     let small = |part: u32| i8::try_from(part).ok();
@@ -177,9 +177,10 @@ impl CronDateTime for Local {
 
     fn resolve_civil(&self, civil: CivilDateTime) -> Result<Resolution<Self>, CronError> {
         let civil = to_jiff(civil).ok_or(CronError::InvalidDate)?;
-        let found = self.0.time_zone().to_ambiguous_zoned(civil);
-        let wrap =
-            |zoned: Result<Zoned, jiff::Error>| zoned.map(Self).map_err(|_| CronError::InvalidTime);
+        let found = self.0.time_zone().to_ambiguous_zoned_datetime(civil);
+        let wrap = |zoned: Result<ZonedDateTime, jiff::Error>| {
+            zoned.map(Self).map_err(|_| CronError::InvalidTime)
+        };
         Ok(match found.offset() {
             AmbiguousOffset::Unambiguous { .. } => Resolution::Single(wrap(found.unambiguous())?),
             AmbiguousOffset::Fold { .. } => {
@@ -246,7 +247,11 @@ mod tests {
             let Window::Recurring { cron, zone, .. } = window(&text) else {
                 unreachable!();
             };
-            let mut at = Local(jiff::civil::date(2026, 1, 1).to_zoned(zone).unwrap());
+            let mut at = Local(
+                jiff::civil::date(2026, 1, 1)
+                    .to_zoned_datetime(zone)
+                    .unwrap(),
+            );
             for expected in ["2026-01-07", "2026-02-04", "2026-03-04"] {
                 at = cron.find_next_occurrence(&at, false).unwrap();
                 assert_eq!(at.0.date().to_string(), expected, "{days}");

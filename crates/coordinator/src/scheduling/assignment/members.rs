@@ -7,7 +7,7 @@ use model::{MonitorDefinition, MonitorSpec, required_capabilities};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
 
-use crate::fleet::capabilities::{CLIENT_CERT, Capabilities};
+use crate::fleet::capabilities::Capabilities;
 use crate::fleet::connections::Fleet;
 use crate::fleet::failure_domains::{self, FailureDomains};
 use crate::fleet::regions::RegionFilter;
@@ -26,12 +26,10 @@ pub(crate) struct Selector {
 impl Selector {
     /// Copies the fields from `spec`.
     pub(crate) fn of(spec: &MonitorDefinition) -> Self {
-        let mut needs = Vec::from_iter(required_capabilities(spec));
-        needs.extend(spec.client_key.as_ref().map(|_| CLIENT_CERT.to_owned()));
         Self {
             regions: spec.regions.clone(),
             labels: spec.agent_labels.clone(),
-            needs,
+            needs: Vec::from_iter(required_capabilities(spec)),
             checks_only_login: spec.checks_only_login(),
         }
     }
@@ -41,10 +39,10 @@ impl Selector {
     }
 
     /// Returns whether an agent lacks some of the settings, and can probe without them. A healthy
-    /// server refuses a probe that lacks its certificate, or that does not expect to end at the login.
+    /// server refuses a probe that does not expect to end at the login.
     pub(crate) fn allows_stand_in(&self, unsupported_fields: &[&str]) -> bool {
         let lacks = |field: &str| unsupported_fields.contains(&field) && self.needs_any(&[field]);
-        let is_refused = lacks(CLIENT_CERT) || (self.checks_only_login && lacks("login_check"));
+        let is_refused = self.checks_only_login && lacks("login_check");
         self.needs_any(unsupported_fields) && !is_refused
     }
 }
@@ -184,47 +182,6 @@ mod tests {
             .iter()
             .map(|&(name, value)| (name.into(), value.into()));
         pairs.collect()
-    }
-
-    /// Agents of older releases cannot present a certificate, so the target would reject them.
-    #[test]
-    fn skips_agents_without_client_certificate_support() {
-        let location = |agent: &str| Location {
-            agent: agent.into(),
-            region: "eu".into(),
-            provider: "p".into(),
-            latitude: None,
-            longitude: None,
-            private: false,
-            labels: labels(&[]),
-        };
-        let older = Capabilities {
-            unsupported_fields: vec![CLIENT_CERT],
-            is_absent: false,
-        };
-        let members = Members {
-            locked: BTreeSet::new(),
-            unrouted: BTreeSet::new(),
-            locations: ["eu-1", "eu-2"]
-                .map(|agent| (agent.into(), location(agent)))
-                .into(),
-            unavailable: BTreeSet::new(),
-            capabilities: [("eu-1".into(), older)].into(),
-            domains: BTreeMap::new(),
-        };
-        let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
-        let assigned_count = |spec: &MonitorDefinition| {
-            members
-                .pool(&Selector::of(spec))
-                .assign("docs", &[], 10)
-                .len()
-        };
-        assert_eq!(assigned_count(&spec), 2);
-        spec.client_key = Some(model::monitor::Secret::new("s3cret"));
-        let chosen = members
-            .pool(&Selector::of(&spec))
-            .assign("docs", &["eu-1".into()], 10);
-        assert_eq!(chosen, ["eu-2"]);
     }
 
     #[test]

@@ -20,7 +20,7 @@ impl MonitorDetail {
         let latest = self
             .last_probes
             .get(agent)
-            .and_then(|it| it.facts().failed_address);
+            .and_then(|it| it.facts.failed_address);
         let other = self
             .addresses
             .iter()

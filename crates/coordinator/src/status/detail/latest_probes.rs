@@ -17,7 +17,7 @@ impl MonitorDetail {
         let probes = self.last_probes.iter();
         probes
             .filter_map(|(agent, probe)| {
-                Some((agent.clone(), probe.facts().failing_check?.finding))
+                Some((agent.clone(), probe.facts.failing_check.clone()?.finding))
             })
             .collect()
     }
@@ -25,7 +25,7 @@ impl MonitorDetail {
     /// Returns the check that degrades a probe, or else the finding about the tool list.
     pub(crate) fn failing_check(&self) -> Option<FailingCheck> {
         let mut probes = self.last_probes.values();
-        let check = probes.find_map(|probe| probe.facts().failing_check);
+        let check = probes.find_map(|probe| probe.facts.failing_check.clone());
         check.or_else(|| {
             let finding = self.tool_violation.clone()?;
             Some(FailingCheck { id: None, finding })
@@ -41,7 +41,7 @@ impl MonitorDetail {
             return None;
         }
 
-        let limit = match probe.facts().failing_check {
+        let limit = match probe.facts.failing_check.clone() {
             Some(check) if check.id.as_deref() == Some(id.as_str()) => check.finding,
             Some(_) | None => {
                 "it exceeds a limit of the probe, which `parallax probe` names".to_owned()
@@ -56,7 +56,7 @@ impl MonitorDetail {
     pub(crate) fn local_finding(&self) -> Option<String> {
         let mut probes = self.last_probes.iter();
         let (agent, finding) =
-            probes.find_map(|(agent, probe)| Some((agent, probe.facts().local_finding?)))?;
+            probes.find_map(|(agent, probe)| Some((agent, probe.facts.local_finding.clone()?)))?;
         Some(format!("Agent {agent} reports that {finding}"))
     }
 
@@ -66,7 +66,7 @@ impl MonitorDetail {
         let probes = failing
             .iter()
             .filter_map(|said| self.last_probes.get(&said.agent));
-        let changes = Vec::from_iter(probes.filter_map(|probe| probe.facts().address_change));
+        let changes = Vec::from_iter(probes.filter_map(|probe| probe.facts.address_change.clone()));
         if changes.len() * 2 <= failing.len() {
             return None;
         }
@@ -92,10 +92,7 @@ impl MonitorDetail {
         let reason = self.verdict.reason.as_deref()?.parse().ok()?;
         let probes = self.last_probes.values();
         let failed = probes.filter(|probe| probe.outcome.reason() == Some(reason));
-        failed
-            .max_by_key(|probe| probe.observed)?
-            .facts()
-            .http_status
+        failed.max_by_key(|probe| probe.observed)?.facts.http_status
     }
 
     /// Returns the agents' latest probes that failed, by agent.
@@ -107,7 +104,7 @@ impl MonitorDetail {
             let failed = FailedProbe {
                 step: failure.step,
                 reason: failure.reason,
-                http_status: probe.facts().http_status,
+                http_status: probe.facts.http_status,
                 finding: without_codes(probe.detail.as_deref()?).to_owned(),
             };
             Some((agent.clone(), failed.into()))

@@ -1,8 +1,8 @@
 //! Reads what an outcome says about its target's addresses.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
-use model::{Outcome, Phase, Step};
+use model::{Outcome, Step};
 use rpc::{convert, v1};
 use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, Seen};
 
@@ -51,21 +51,11 @@ pub(super) fn of(record: &v1::ProbeOutcome, seen: &Seen) -> AddressReport {
 
 /// Returns the address that a probe's outcome is about.
 fn probed_address(record: &v1::ProbeOutcome, seen: &Seen) -> Option<IpAddr> {
-    let timed = record.timing.as_ref().and_then(|it| ip(&it.address));
-    // Agents up to release 0.5.0 name the address only in the details, or as the responder.
     match &seen.outcome {
         // Checks call no tools and do not log in, so they could not confirm such a failure.
         Outcome::Failed(failure) if seen.tool.is_some() || failure.step == Step::Authorize => None,
-        // The checks list these attempts, unless the name has only one address.
-        Outcome::Failed(failure) if failure.phase == Phase::Connect => timed,
-        Outcome::Failed(_) => timed.or_else(|| {
-            let text = &record.detail.as_ref()?.address;
-            text.parse()
-                .or(text.parse::<SocketAddr>().map(|it| it.ip()))
-                .ok()
-        }),
-        Outcome::Ok | Outcome::Degraded { .. } => {
-            timed.or_else(|| seen.edge.as_ref()?.parse().ok())
+        Outcome::Failed(_) | Outcome::Ok | Outcome::Degraded { .. } => {
+            ip(&record.timing.as_ref()?.address)
         }
         Outcome::Inconclusive { .. } => None,
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use model::{Outcome, response};
 use rpc::convert::{self, ConvertError};
-use rpc::{NOT_CHECKED, call_limit_of, is_browser_challenge, states_quota, v1};
+use rpc::{NOT_CHECKED, call_limit_of, is_browser_challenge, v1};
 use verdict::{
     Ms, ProbeResult, Seen, StatedQuota, Timing, handle_result, has_era_fault,
     tool_with_wrong_results,
@@ -355,7 +355,7 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
 
 /// Returns the HTTP status for the evaluator, which takes a 429 as possibly meant for all clients.
 fn http_status(record: &v1::ProbeOutcome) -> Option<u16> {
-    if states_quota(record) {
+    if record.states_quota() {
         return None;
     }
     let status = record.detail.as_ref()?.http_status.try_into().ok();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use model::instance::MAX_NAME;
 use model::report::{Edge, ServerInfo};
 use model::{Class, Outcome, Reason, Transport};
-use rpc::{lifetime_of, v1};
+use rpc::v1;
 
 /// Maximum length in bytes of an instance name that is passed to an evaluator.
 const MAX_INSTANCE_BYTES: usize = 64;
@@ -34,7 +34,7 @@ impl Responder {
     pub(super) fn in_record(record: &v1::ProbeOutcome) -> Option<Self> {
         let responder = Self::of(record.answerer.as_ref()?);
         Some(Self {
-            certificate_lifetime: lifetime_of(record),
+            certificate_lifetime: record.certificate_lifetime_seconds,
             ..responder
         })
     }

@@ -10,22 +10,22 @@ use verdict::{
 /// ones, so each must be cheap to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signals {
-    /// See [`verdict::overdue_evidence`]. Replicas up to release 0.4.0 do not send it.
+    /// See [`verdict::overdue_evidence`].
     #[serde(rename = "awaited", default, skip_serializing_if = "Option::is_none")]
     pub(crate) overdue: Option<Ms>,
-    /// See [`verdict::unserved_since`]. Replicas up to release 0.6.0 do not send it.
+    /// See [`verdict::unserved_since`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unserved_since: Option<Ms>,
-    /// See [`verdict::has_lost_route`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::has_lost_route`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_lost_route: bool,
-    /// See [`verdict::may_have_relapsed`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::may_have_relapsed`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_have_relapsed: bool,
-    /// See [`verdict::is_recovering`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::is_recovering`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_recovering: bool,
-    /// See [`verdict::was_never_allowed`]. Replicas up to release 0.8.0 do not send it.
+    /// See [`verdict::was_never_allowed`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) was_never_allowed: bool,
     /// See [`verdict::was_never_supported`]. Replicas up to release 0.10.0 do not send it.

@@ -1,4 +1,5 @@
 use model::{MonitorSpec, Outcome, Phase, Reason, Step};
+use prost::Message as _;
 use rpc::v1;
 use serde_json::json;
 use store::{Batch, MemoryStore, Provenance};

@@ -1,9 +1,8 @@
 //! The folded section of a monitor's form: regions, timeouts and limits.
 
-use model::monitor::{CallSpec, TOTAL_WITH_CALLS, Timeout};
+use model::monitor::{TOTAL_WITH_CALLS, Timeout};
 use model::{MonitorDefinition, MonitorSpec};
 use pages::Input;
-use serde_json::{Value, json};
 
 use crate::web::failure::Failure;
 use crate::web::fields::Fields;
@@ -15,26 +14,6 @@ const CALL_TIMEOUT: &str = "call_timeout";
 const TOTAL_TIMEOUT: &str = "total_timeout";
 const REQUIRED_TOOLS: &str = "expect/tools";
 const MAX_TOTAL: &str = "expect/max_total";
-/// A field of the form of release 0.7.0, which a replica of that release can still serve.
-const CONTAINS: &str = "expected_text";
-
-/// Returns the assertion that [`CONTAINS`] edits.
-fn assertion(text: &str) -> Value {
-    json!({ "path": "$.content[0].text", "contains": text })
-}
-
-/// Returns the position and the text of that assertion in a call.
-fn expected_text(call: &CallSpec) -> Option<(usize, &str)> {
-    call.expect
-        .assertions
-        .iter()
-        .enumerate()
-        .find_map(|(index, known)| {
-            let text = known.contains.as_deref()?;
-            (json!(known) == assertion(text) && !text.contains(char::is_control))
-                .then_some((index, text))
-        })
-}
 
 /// Adds the initial values for a stored monitor.
 pub(super) fn describe(stored: &MonitorDefinition, values: &mut Fields) {
@@ -44,12 +23,6 @@ pub(super) fn describe(stored: &MonitorDefinition, values: &mut Fields) {
     values.add("regions", joined(&stored.regions));
     values.add(REQUIRED_TOOLS, joined(&stored.expect.tools));
     values.add(MAX_TOTAL, joined(stored.expect.max_total));
-    let (_, text) = stored
-        .calls
-        .first()
-        .and_then(expected_text)
-        .unwrap_or_default();
-    values.add(CONTAINS, text);
 }
 
 pub(super) fn declare(form: &mut Form<'_>, defaults: &MonitorDefinition) {
@@ -92,7 +65,7 @@ pub(super) fn declare(form: &mut Form<'_>, defaults: &MonitorDefinition) {
     ]);
 }
 
-/// Applies the section to `spec`, whose calls must be set. A form of release 0.5.0 lacks it.
+/// Applies the section to `spec`. A form without the section changes nothing.
 pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failure> {
     if !form.values.has(MAX_TOTAL) {
         return Ok(());
@@ -105,41 +78,6 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failu
     spec.expect.max_total = form.read(MAX_TOTAL)?;
     if !form.is_untouched(REQUIRED_TOOLS) {
         spec.expect.tools = form.read_list(REQUIRED_TOOLS)?;
-    }
-    if form.values.has(CONTAINS) {
-        apply_expected_text(form, spec)?;
-    }
-    Ok(())
-}
-
-fn apply_expected_text(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failure> {
-    // Another call may have become the first.
-    let current = spec
-        .calls
-        .first()
-        .and_then(expected_text)
-        .map(|(_, text)| text);
-    let shown = form.text(CONTAINS);
-    if form.is_untouched(CONTAINS)
-        && (shown.is_none() || spec.calls.is_empty() || shown.as_deref() == current)
-    {
-        return Ok(());
-    }
-    if let Some(call) = spec.calls.first_mut()
-        && let Some((index, _)) = expected_text(call)
-    {
-        call.expect.assertions.remove(index);
-    }
-    if let Some(text) = shown {
-        let call = spec.calls.first_mut().ok_or_else(|| {
-            Failure::field(
-                "/expected_text",
-                "Choose a tool to call, or clear this field.",
-            )
-        })?;
-        call.expect
-            .assertions
-            .push(serde_json::from_value(assertion(&text)).map_err(Failure::internal)?);
     }
     Ok(())
 }

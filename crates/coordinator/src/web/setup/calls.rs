@@ -96,10 +96,6 @@ pub(super) fn declare(form: &mut Form<'_>, stored: &[CallSpec], tools: &[Tool]) 
         if !form.values.has(&row.name) {
             form.values.add(&row.name, one_line(&call.name));
         }
-        // A replica of release 0.4.0 deletes the calls that this field does not name.
-        form.content
-            .hidden
-            .push(("calls".to_owned(), one_line(&call.name)));
         let current = form.values.get(&row.name);
         let tool = tools.iter().find(|it| it.name == current);
         let input = picker(tools, current, "Remove this call");
@@ -211,57 +207,31 @@ fn suggestion(tools: &[Tool]) -> String {
     format!("{advice} Suggested: {}.", names.join(", "))
 }
 
-/// Returns the calls to save. The form of release 0.5.0 also selects tools in `calls` and `picked`.
+/// Returns the calls to save.
 pub(super) fn read(form: &mut Form<'_>, stored: &[CallSpec]) -> Result<Vec<CallSpec>, Failure> {
-    let mut selected = form.values.all("calls");
-    selected.retain(|name| stored.iter().all(|it| one_line(&it.name) != one_line(name)));
-    if selected.len() > MAX_CALLS {
-        return Err(Failure::field(
-            "/calls",
-            format!("Select at most {MAX_CALLS} tools."),
-        ));
-    }
     let mut calls = edited(form, stored)?;
-    let mut added = Vec::new();
-    for name in selected {
-        if !calls.iter().chain(&added).any(|it| it.call.name == name) {
-            added.push(Entered {
-                call: CallSpec::new(name),
-                fields: ["calls"; 2],
-            });
-        }
-    }
     let arguments = NEW_ARGUMENTS.read(form)?;
-    match (form.get("tool"), form.get("picked")) {
-        ("", "") if arguments.is_empty() => {}
-        ("", "") => {
+    match form.get("tool") {
+        "" if arguments.is_empty() => {}
+        "" => {
             return Err(Failure::field(
                 "/tool",
                 "Name the tool that gets these arguments.",
             ));
         }
-        (name, "") | ("", name) => {
+        name => {
             let mut call = CallSpec {
                 arguments,
                 ..CallSpec::new(name)
             };
             call.expect.assertions = NEW_ASSERTIONS.read(form, &[])?;
             add_assertions(form, "assertions", &mut call)?;
-            added.push(Entered {
-                call,
-                fields: ["tool", "arguments"],
-            });
-        }
-        _ => {
-            return Err(Failure::field(
-                "/tool",
-                "A tool with arguments is also picked. Clear one of the two, and add it after saving.",
-            ));
+            // Clean-up calls must be last.
+            let end = calls.partition_point(|it| !it.call.cleanup);
+            let fields = ["tool", "arguments"];
+            calls.insert(end, Entered { call, fields });
         }
     }
-    // Clean-up calls must be last.
-    let end = calls.partition_point(|it| !it.call.cleanup);
-    calls.splice(end..end, added);
     for (n, Entered { fields, .. }) in calls.iter().enumerate() {
         form.blame(&format!("/calls/{n}/name"), fields[0]);
         if form.values.has(fields[1]) {

@@ -190,8 +190,7 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(),
         spec.headers.remove(&old);
     }
     let or_stored = |typed: Option<String>| typed.map_or_else(Secret::hidden, Secret::new);
-    // The form of release 0.6.0 has no kind for a login.
-    let is_same_kind = was == kind || (was, kind) == (LOGIN, "other");
+    let is_same_kind = was == kind;
     let oauth = spec.authorization.take_if(|_| is_same_kind);
     spec.authorization = None;
     match kind {

@@ -53,7 +53,7 @@ pub(super) fn declare(form: &mut Form<'_>) {
     )]);
 }
 
-/// Applies the section. A form of an earlier release lacks it.
+/// Applies the section. A form without it changes nothing.
 pub(super) fn apply(form: &Form<'_>, options: &mut MonitorOptions) -> Result<(), Failure> {
     if form.values.has(TOOLS) {
         options.ignore_warnings = form.read_list(WARNINGS)?;

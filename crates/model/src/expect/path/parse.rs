@@ -165,7 +165,7 @@ impl Parser<'_> {
     fn segments(&mut self) -> Parsed<Vec<Segment>> {
         let mut segments = Vec::new();
         loop {
-            // The RFC also allows blanks before `..`, but agents up to release 0.8.0 do not.
+            // The RFC also allows blanks before `..`, but an agent of release 0.10.0 does not.
             let is_descendant = self.eat("..");
             let next = self.rest.trim_start_matches(BLANKS);
             if !is_descendant {

@@ -7,16 +7,20 @@ fn labels(text: &str, format: Format) -> Vec<String> {
     file.monitors[0].1.labels.values().cloned().collect()
 }
 
-/// Version 3 of the YAML library reads these differently.
 #[test]
 fn long_ids_and_local_tags_keep_their_values() {
     for (written, expected) in [
         ("123456789012345678901234", "123456789012345678901234"),
         ("0xFFFFFFFFFFFFFFFFF", "0xFFFFFFFFFFFFFFFFF"),
+        ("-123456789012345678901234", "-123456789012345678901234"),
         ("!binary aGk=", "hi"),
+        ("!!binary aGk=", "hi"),
+        ("'é !binary aGk=', z: !binary aGk=", "é !binary aGk=,hi"),
+        ("!str null", "null"),
+        ("!note aGk=", "aGk="),
     ] {
         let yaml = format!("monitors: [{{url: 'https://a/', labels: {{k: {written}}}}}]");
-        assert_eq!(labels(&yaml, Format::Yaml), [expected]);
+        assert_eq!(labels(&yaml, Format::Yaml).join(","), expected);
     }
 }
 

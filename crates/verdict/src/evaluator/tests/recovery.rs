@@ -158,36 +158,6 @@ fn retry_after_does_not_delay_an_outage() {
     assert_eq!(declared_at(Some(300 * SECOND)), declared_at(None));
 }
 
-/// An agent of release 0.1.0 skips its slots after one 503 with `Retry-After`.
-#[test]
-fn agents_that_pause_after_a_503_cause_an_outage_unless_another_succeeds() {
-    for (affected, pages) in [(ALL, 1), (&[0][..], 0)] {
-        let has_failed = [const { std::cell::Cell::new(false) }; 8];
-        let mut world = World::new(3, |_, _| Behavior::Healthy);
-        world.retry_after = Some(300 * SECOND);
-        world.run(60 * SECOND);
-        let has_failed = std::rc::Rc::new(has_failed);
-        let is_paused = std::rc::Rc::clone(&has_failed);
-        world.plan = Box::new(move |agent, _| match is_paused[agent].get() {
-            true => Behavior::Paused,
-            false if affected.contains(&agent) => Behavior::Unavailable,
-            false => Behavior::Healthy,
-        });
-        while world.now < 100 * SECOND {
-            world.run(world.now + SECOND);
-            for (agent, ballot) in world.evaluator.results.ballots.iter().enumerate() {
-                has_failed[agent].set(ballot.is_failing);
-            }
-        }
-        assert_eq!(world.pages(), pages, "{:?}", world.verdicts());
-        assert!(
-            pages > 0 || world.verdicts() == [UP],
-            "{:?}",
-            world.verdicts()
-        );
-    }
-}
-
 #[test]
 fn pauses_that_begin_during_an_outage_start_short() {
     let mut world = World::new(3, |_, now| match now / SECOND {

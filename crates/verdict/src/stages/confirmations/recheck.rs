@@ -133,7 +133,7 @@ impl Confirmations {
             Extent::Brief => self.request(view, index, depth),
             // A server that hangs gets no calls, and the usual confirmations are looking at it.
             Extent::Complete if with_calls && depth == Depth::Listing => return None,
-            // Older agents do not get this request, so its absence must not make them overdue.
+            // A recheck is no confirmation of a fault, so a missing result must not make an agent overdue.
             Extent::Complete => {
                 let ask = self.charge(view, index, depth);
                 self.complete_queue.push(ask);

@@ -62,9 +62,6 @@ pub(crate) struct Unsettled {
     pub(crate) began: Option<Ms>,
     /// Start of a running probe that is taking much longer than usual.
     pub(crate) slow_since: Option<Ms>,
-    /// Until when the target has declared itself unavailable, if the last probe got a 503 with
-    /// `Retry-After`.
-    pub(crate) unavailable_until: Option<Ms>,
     /// Since when a fault of the agent's host has made every probe inconclusive.
     pub(crate) unable_since: Option<Ms>,
     /// The start of the first of the latest probes in a row for which the host had lost its route.
@@ -142,7 +139,7 @@ impl Ballot {
         }
         if let Some(unsettled) = &mut self.unsettled {
             (unsettled.pending, unsettled.began) = (None, None);
-            (unsettled.slow_since, unsettled.unavailable_until) = (None, None);
+            unsettled.slow_since = None;
         }
     }
 

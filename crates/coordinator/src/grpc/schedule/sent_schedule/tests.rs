@@ -207,29 +207,20 @@ async fn deltas_equal_a_fresh_snapshot_under_random_changes() {
     assert!(streams.iter().any(|(_, schedule)| !schedule.is_empty()));
 }
 
-/// An agent of an older release would otherwise report the target as failing.
 #[tokio::test]
-async fn removes_monitor_that_gains_a_client_certificate_from_older_agents() {
+async fn a_client_certificate_is_sent_with_its_key() {
     let fixture = Fixture::with_agents(&["eu-1"], 600).await;
-    for name in ["open", "guarded"] {
-        fixture.put(name, spec("https://a/mcp")).await;
-    }
-    let mut older = SentSchedule::new(
-        &fixture.assigner,
-        &fixture.credentials,
-        "eu-1",
-        vec!["client_cert"],
-    );
-    let mut schedule = snapshot(&mut older).await;
-    assert_eq!(schedule.len(), 2);
     let mut spec = spec("https://a/mcp");
     spec.client_cert = Some("PEM".to_owned());
     spec.client_key = Some(model::monitor::Secret::new("s3cret"));
     fixture.put("guarded", spec).await;
-    assert_eq!(catch_up(&mut older, &mut schedule).await, (0, 1));
-    assert_eq!(schedule.keys().collect::<Vec<_>>(), ["open"]);
-    let newer = snapshot(&mut fixture.stream("eu-1")).await;
-    let sent = newer["guarded"].probe.clone().unwrap().client_certificate;
+
+    let schedule = snapshot(&mut fixture.stream("eu-1")).await;
+    let sent = schedule["guarded"]
+        .probe
+        .clone()
+        .unwrap()
+        .client_certificate;
     assert_eq!(sent.unwrap().key_pem, b"s3cret");
 }
 

@@ -18,7 +18,7 @@ use crate::identity::ca::{CaManager, agent_of};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 fn now() -> SystemTime {
-    telemetry::clock::wall().into()
+    telemetry::clock::wall_as_system_time()
 }
 
 async fn roots(now: SystemTime) -> Arc<Roots> {

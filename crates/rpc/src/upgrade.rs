@@ -1,0 +1,165 @@
+//! Brings a result that an earlier release wrote into today's form.
+//!
+//! The store keeps results for up to a year, and an agent's spool survives its upgrade. Both can
+//! therefore hold results of any release. The spellings here are theirs, and must not change.
+
+use prost::{DecodeError, Message as _};
+
+use crate::v1;
+
+/// Decodes a stored record, and upgrades it.
+///
+/// # Errors
+/// Fails if the bytes are corrupt.
+pub fn decode_stored(bytes: &[u8]) -> Result<v1::Record, DecodeError> {
+    let mut record = v1::Record::decode(bytes)?;
+    upgrade(&mut record);
+    Ok(record)
+}
+
+/// Fills in the fields that an earlier release stated only in a text. A field that is set stays.
+pub fn upgrade(record: &mut v1::Record) {
+    let Some(v1::record::Kind::Outcome(probe)) = &mut record.kind else {
+        return;
+    };
+
+    // Up to 0.4.0.
+    if probe.certificate_lifetime_seconds.is_none() {
+        let seconds = probe.credential.strip_prefix("certificate_lifetime=");
+        probe.certificate_lifetime_seconds = seconds.and_then(|seconds| seconds.parse().ok());
+    }
+
+    let Some(detail) = &probe.detail else {
+        return;
+    };
+    // Up to 0.4.0.
+    if probe.states_quota.is_none() && detail.text.contains("(this client's quota)") {
+        probe.states_quota = Some(true);
+    }
+    // Up to 0.5.0.
+    if probe.failing_check.is_none() && probe.kind() == v1::OutcomeKind::Degraded {
+        probe.failing_check = failing_check(&detail.text, &probe.degraded_checks);
+    }
+    // Release 0.1.0 reported a 503 with `Retry-After` as a rate limit.
+    if probe.reason() == v1::Reason::RateLimited && detail.http_status == 503 {
+        probe.set_reason(v1::Reason::Upstream5xx);
+        probe.set_reason_class(v1::ReasonClass::Http);
+    }
+}
+
+/// Reads the cause at the end of a degraded probe's summary.
+fn failing_check(summary: &str, degraded_checks: &[String]) -> Option<v1::FailingCheck> {
+    let (_, cause) = summary.split_once("); ")?;
+    let named = cause.strip_prefix("The check ");
+    let named = named.and_then(|rest| rest.split_once(" fails: "));
+    let first_id = degraded_checks.first().map_or("", String::as_str);
+    let (id, finding) = named.unwrap_or((first_id, cause));
+    Some(v1::FailingCheck {
+        id: id.to_owned(),
+        finding: finding.to_owned(),
+        names_clients: named.is_none(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Failure, Outcome, Phase, Reason, Step};
+
+    use super::*;
+    use crate::convert::{outcome_from, outcome_into};
+
+    fn probe(text: &str, http_status: u32) -> v1::ProbeOutcome {
+        v1::ProbeOutcome {
+            detail: Some(v1::OutcomeDetail {
+                text: text.to_owned(),
+                http_status,
+                ..Default::default()
+            }),
+            ..Default::default()
+        }
+    }
+
+    fn stored(probe: v1::ProbeOutcome) -> v1::ProbeOutcome {
+        let record = v1::Record {
+            kind: Some(v1::record::Kind::Outcome(probe)),
+            ..Default::default()
+        };
+        match decode_stored(&record.encode_to_vec()).unwrap().kind {
+            Some(v1::record::Kind::Outcome(probe)) => probe,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn the_quota_is_read_from_the_text_only_without_the_field() {
+        for (field, text, expected) in [
+            (None, "429", false),
+            (None, "429 (this client's quota)", true),
+            (Some(true), "429", true),
+            (Some(false), "429 (this client's quota)", false),
+        ] {
+            let mut probe = probe(text, 429);
+            probe.states_quota = field;
+            assert_eq!(stored(probe).states_quota(), expected, "{field:?} {text}");
+        }
+    }
+
+    #[test]
+    fn the_lifetime_is_read_from_the_text_only_without_the_field() {
+        for (field, text, expected) in [
+            (None, "", None),
+            (None, "certificate_lifetime=60", Some(60)),
+            (Some(90), "certificate_lifetime=60", Some(90)),
+        ] {
+            let probe = v1::ProbeOutcome {
+                certificate_lifetime_seconds: field,
+                credential: text.to_owned(),
+                ..Default::default()
+            };
+            assert_eq!(stored(probe).certificate_lifetime_seconds, expected);
+        }
+    }
+
+    #[test]
+    fn the_failing_check_is_read_from_the_text_only_without_the_field() {
+        for (id, names_clients, sentence) in [
+            ("tools.schema", false, "The check tools.schema fails: a: b"),
+            ("era.answered", true, "a: b"),
+        ] {
+            let mut probe = probe(
+                &format!("degraded in 3 ms: {id} (8 of 9 checks); {sentence}"),
+                0,
+            );
+            probe.set_kind(v1::OutcomeKind::Degraded);
+            probe.degraded_checks = vec![id.to_owned()];
+            let expected = v1::FailingCheck {
+                id: id.to_owned(),
+                finding: "a: b".to_owned(),
+                names_clients,
+            };
+            assert_eq!(stored(probe.clone()).failing_check, Some(expected));
+
+            probe.failing_check = Some(v1::FailingCheck::default());
+            assert_eq!(stored(probe.clone()), probe);
+        }
+    }
+
+    #[test]
+    fn a_503_that_was_reported_as_a_rate_limit_is_a_failure() {
+        use Reason::{RateLimited, Upstream5xx};
+        let failed = |reason| {
+            Outcome::Failed(Failure {
+                step: Step::Initialize,
+                phase: Phase::Wait,
+                reason,
+            })
+        };
+        for (http_status, expected) in [(503, Upstream5xx), (429, RateLimited), (0, RateLimited)] {
+            let [mut reported, mut today] = [probe("", http_status), probe("", http_status)];
+            outcome_into(&failed(RateLimited), &mut reported);
+            outcome_into(&failed(expected), &mut today);
+            assert_eq!(stored(reported), today, "{http_status}");
+            assert_eq!(outcome_from(&today).unwrap().reason(), Some(expected));
+        }
+    }
+}
