@@ -23,19 +23,12 @@ pub struct IncidentDetail {
     /// long ago they deployed. Absent if none is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gitops: Vec<crate::gitops::GitOpsState>,
-    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
-    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub place: Option<String>,
     /// The latest traceroutes of the monitor in `evidence` during its problem. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<crate::status::TraceComparison>,
     /// When the incident resolves unless the problem returns. Present only while it is open and no member fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closes_at: Option<Time>,
-    /// Present if the incident is marked as a false alarm.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub false_alarm: Option<FalseAlarm>,
     /// The facts about the members of an incident about availability, by monitor. Members from earlier releases have none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub facts: crate::member_facts::FactsByMonitor,
@@ -84,10 +77,8 @@ impl From<Incident> for IncidentDetail {
             incident,
             failures: Vec::new(),
             gitops: Vec::new(),
-            place: None,
             trace: None,
             closes_at: None,
-            false_alarm: None,
             facts: BTreeMap::new(),
             hidden_deliveries: None,
             audiences: BTreeMap::new(),

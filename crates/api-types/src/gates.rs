@@ -5,6 +5,7 @@ use model::{MonitorId, Period, deserialize_warmup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::GateFindings;
 use crate::gate_evidence::{Decision, GateEvidence};
 use crate::{Lenient, Time};
 
@@ -168,6 +169,10 @@ pub struct Gate {
     /// Present if a user set the decision.
     #[serde(rename = "override")]
     pub overridden: Option<GateOverride>,
+    /// The versions that answered, the baseline's release and the latency. Absent while nothing is known, and in
+    /// webhooks and the responses of hooks.
+    #[serde(default, skip_serializing_if = "GateFindings::is_empty")]
+    pub findings: GateFindings,
 }
 
 impl Gate {
@@ -195,6 +200,16 @@ impl Gate {
             rules: GateSpec::default().into(),
             evidence: GateEvidence::default(),
             overridden: None,
+            findings: GateFindings::default(),
+        }
+    }
+
+    /// Returns the gate as messages and the responses of hooks have it.
+    #[must_use]
+    pub fn without_findings(self) -> Self {
+        Self {
+            findings: GateFindings::default(),
+            ..self
         }
     }
 

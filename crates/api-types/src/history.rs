@@ -78,6 +78,10 @@ pub struct HistoryLatency {
     pub p50_ms: f64,
     /// 90th percentile, in milliseconds.
     pub p90_ms: f64,
+    /// 95th percentile, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub p95_ms: Option<f64>,
     /// 99th percentile, in milliseconds.
     pub p99_ms: f64,
     /// Maximum, in milliseconds.

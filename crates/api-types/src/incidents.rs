@@ -151,6 +151,15 @@ pub struct Incident {
     /// The messages about this incident. Only `GET /incidents/{id}` lists them.
     #[serde(default)]
     pub deliveries: Vec<IncidentDelivery>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub place: Option<String>,
+    /// Present in a list or a single incident if it is marked as a false alarm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "crate::failures::FalseAlarm")]
+    pub false_alarm: Option<crate::failures::FalseAlarm>,
 }
 
 impl Incident {
@@ -211,6 +220,11 @@ pub struct IncidentMember {
     pub since: Time,
     /// When the monitor recovered or left the incident.
     pub until: Option<Time>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub place: Option<String>,
 }
 
 /// What the agents reported about the member with the most serious verdict.

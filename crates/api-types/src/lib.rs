@@ -18,7 +18,6 @@
 //! - A field that is added to a response must be an `Option` or have `#[serde(default)]`, so that a
 //!   client still works with an older coordinator.
 
-mod added_fields;
 mod address;
 pub mod agents;
 mod aliases;
@@ -41,8 +40,8 @@ pub mod deploys;
 pub mod egress;
 pub mod evidence;
 pub mod failures;
-mod gate_detail;
 pub mod gate_evidence;
+mod gate_findings;
 pub mod gates;
 pub mod gitops;
 pub mod health;
@@ -79,7 +78,6 @@ pub mod sessions;
 mod silent_agents;
 pub mod slos;
 pub mod status;
-mod status_detail;
 pub mod status_pages;
 pub mod statuses;
 mod step_time;
@@ -88,10 +86,10 @@ mod time;
 mod tool_latency;
 pub mod transitions;
 mod trial;
+mod trouble;
 mod uptime_report;
 mod witness_errors;
 
-pub use added_fields::{AddedField, set_incident_place};
 pub use address::is_private;
 pub use aliases::AliasKind;
 pub use changes::{Change, ChangeList};
@@ -106,9 +104,7 @@ pub use csv::csv_text;
 pub use date_or_time::DateOrTime;
 pub use delay::{Delay, added_delay};
 pub use dependents::Dependents;
-pub use gate_detail::{
-    GateBaseline, GateDetail, GateDetailList, GateFindings, GateLatency, GateVersion,
-};
+pub use gate_findings::{GateBaseline, GateFindings, GateLatency, GateVersion};
 pub use host_fault::HostFault;
 pub use installer::{AgentNetwork, Installer, PEER_HINT};
 pub use legacy::{EDIT_NOTE, facts_in, has_edit_note, weakness_cause_in};
@@ -133,11 +129,11 @@ pub use server_login::{
 };
 pub use server_version::version_change;
 pub use silent_agents::SilentAgents;
-pub use status_detail::{FailedProbe, FailingShare, SlowRegion, StatusDetail, Unwatched};
 pub use step_time::StepTime;
 pub use time::Time;
 pub use tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
 pub use trial::MonitorTrial;
+pub use trouble::{FailedProbe, FailingShare, SlowRegion, Unwatched};
 pub use uptime_report::{
     Availability, MonitorReport, Outage, RegionLatency, ReportCorrection, ReportCorrectionKind,
     ReportLatency, UptimeReport,

@@ -1,21 +1,29 @@
 //! The current verdict of a monitor, and the evidence for it.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+mod region;
+mod trace;
 
-use model::report::{Edge, ServerInfo};
-use model::trace::{Trace, TraceEnd};
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::monitor::WarningKind;
 use model::verdict::{Flag, Side, Verdict};
-use model::{MonitorId, Outcome, Reason, RegionState, Step};
+use model::{ErrorResult, MonitorId, Reason, Step, WidgetReport};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::contract::ContractDrift;
+use crate::contract::{ContractDrift, ToolListRegions};
 use crate::credential::{AuthCheck, CredentialStatus};
 use crate::maintenance::Maintenance;
 use crate::monitors::Load;
-use crate::{FieldError, Lenient, Time};
+use crate::network_findings::{AddressStatus, NetworkFinding};
+use crate::rollout::Rollout;
+use crate::{
+    FailedProbe, FailingShare, FieldError, Lenient, SlowRegion, Time, ToolLatency, Unwatched,
+};
+pub use region::{LastProbe, Latency, PreviousProtocol, RegionStatus};
+pub use trace::{AgentTrace, TraceComparison};
 
+// A new field needs `#[serde(default)]` unless it is an `Option`, because older coordinators omit it.
 /// The current status of a monitor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Status {
@@ -71,6 +79,92 @@ pub struct Status {
     pub twin: Option<Twin>,
     /// State of the target in each region.
     pub regions: Vec<RegionStatus>,
+    /// Number of independent agents among all of the monitor's agents, as incidents count them. `witnesses.independent`
+    /// leaves out an agent that the server blocks or that has been faulty for 5 minutes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub independent_agents: Option<u32>,
+    /// The share of probes that fail. Present only while the verdict is about a target that fails
+    /// some of its probes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_share: Option<FailingShare>,
+    /// Like `why`, without an error that `failed_probes` or `failed_checks` has. Absent if that changes nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why_without_error: Option<String>,
+    /// Why no agent can watch the monitor. Absent if one can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unwatched: Option<Unwatched>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+    /// The regions that a release has missed, whatever the verdict is. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Rollout>,
+    /// The agents' latest probes that failed, by agent. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_probes: BTreeMap<String, Lenient<FailedProbe>>,
+    /// What the check that degrades an agent's latest probe has found, by agent. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_checks: BTreeMap<String, String>,
+    /// The regions in which probes are slower than usual, by name. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slow_regions: BTreeMap<String, SlowRegion>,
+    /// Whether the verdict is `degraded` because of a warning that the monitor ignores. Absent if it is not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ignored: bool,
+    /// Whether the scattered failures or the slowdown behind the verdict have stopped. Absent if they have not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovering: bool,
+    /// The problems on the paths to the target, whatever the verdict is. Each symptom appears at most once.
+    #[serde(default)]
+    pub network_findings: Vec<NetworkFinding>,
+    /// The target's IP addresses that agents have tried recently, with the state of each.
+    #[serde(default)]
+    pub addresses: Vec<AddressStatus>,
+    /// The server's widgets as most agents see them. Absent unless the monitor sets `widgets` and has a current report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub widgets: Option<Box<WidgetReport>>,
+    /// The tools that keep returning errors without `isError`. They do not affect the verdict. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub error_results: Vec<Lenient<ErrorResult>>,
+    /// The latency of each tool that was called recently. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tool_latency: Vec<ToolLatency>,
+    /// The kinds of warning that the monitor ignores. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "BTreeSet<WarningKind>")]
+    pub ignore_warnings: Vec<Lenient<WarningKind>>,
+    /// The patterns of the tools whose changes it ignores. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignore_tools: Vec<String>,
+    /// Whether it ignores changes to the server's instructions. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_instructions: bool,
+}
+
+impl Status {
+    /// Returns whether a tool list is that of a region that a release has missed.
+    #[must_use]
+    pub fn is_behind(&self, list: &ToolListRegions) -> bool {
+        self.rollout
+            .as_ref()
+            .is_some_and(|rollout| rollout.is_earlier(list))
+    }
+
+    /// Returns the number of independent agents that people are shown.
+    #[must_use]
+    pub fn independent_count(&self) -> u32 {
+        self.independent_agents
+            .unwrap_or(self.witnesses.independent)
+    }
+
+    /// Returns the slow region with the longest probe.
+    #[must_use]
+    pub fn slowest_region(&self) -> Option<(&str, SlowRegion)> {
+        let regions = self.slow_regions.iter();
+        let slowest = regions.max_by(|(_, a), (_, b)| a.current_ms.total_cmp(&b.current_ms));
+        slowest.map(|(region, slow)| (region.as_str(), *slow))
+    }
 }
 
 /// The witnesses that see a failure which is not confirmed yet. This is an early hint for traffic
@@ -172,123 +266,4 @@ pub struct Twin {
     /// `inside`: only the twin fails. `neither`: nothing fails. `unknown`: there is too little
     /// evidence.
     pub side: Lenient<Side>,
-}
-
-/// A comparison of traceroutes from agents that disagree about a target.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct TraceComparison {
-    /// Explanation of the traceroutes, for display.
-    pub summary: String,
-    /// The last hop on the failing agent's path that is also on the other agent's path.
-    pub last_common_hop: Option<IpAddr>,
-    /// The traceroutes: one from a failing agent and usually one from an agent that reaches the
-    /// target.
-    pub agents: Vec<AgentTrace>,
-}
-
-impl TraceComparison {
-    /// Returns whether the traces differ or stop. Those that all reach one address with the same MTU
-    /// have no finding.
-    #[must_use]
-    pub fn has_finding(&self) -> bool {
-        let known = || self.agents.iter().filter_map(|agent| agent.trace.known());
-        let target = known().next().map(|trace| trace.target);
-        let all_arrive =
-            known().all(|trace| trace.end == TraceEnd::Reached && Some(trace.target) == target);
-        let mtus = BTreeSet::from_iter(known().filter_map(|trace| trace.mtu));
-
-        target.is_none() || !all_arrive || mtus.len() > 1
-    }
-}
-
-/// A traceroute from one agent to the target.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct AgentTrace {
-    /// Name of the agent.
-    pub agent: String,
-    /// Region of the agent.
-    pub region: String,
-    /// Network provider of the agent.
-    pub provider: String,
-    /// Whether the agent's probes of the target fail.
-    pub failing: bool,
-    /// The traceroute.
-    pub trace: Lenient<Trace>,
-}
-
-/// The state of a target as seen by the agents in one region.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct RegionStatus {
-    /// Name of the region.
-    pub region: String,
-    /// State of the target in this region.
-    pub state: Lenient<RegionState>,
-    /// Reason for the state, such as `tls_timeout`.
-    pub reason: Option<String>,
-    /// When the state began.
-    pub since: Option<Time>,
-    /// Time of the latest probe from this region.
-    pub last_probe_at: Option<Time>,
-    /// Recent probe latency. Null if there are no recent measurements.
-    pub latency: Option<Latency>,
-    /// Earliest expiry among the server certificates that a client in this region depends on. Null
-    /// if no certificate was seen.
-    pub certificate_ends_at: Option<Time>,
-    /// The latest probe of each agent in the region.
-    pub agents: Vec<LastProbe>,
-}
-
-/// Time spent in the target and the network per probe, for probes whose outcome was `ok` or
-/// `degraded`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Latency {
-    /// Median, in milliseconds.
-    pub p50_ms: f64,
-    /// 95th percentile, in milliseconds.
-    pub p95_ms: f64,
-    /// 99th percentile, in milliseconds.
-    pub p99_ms: f64,
-    /// Number of probes measured.
-    pub samples: u64,
-    /// Length of the period that the measurements cover, in seconds.
-    pub window_seconds: u64,
-}
-
-/// The latest probe of one agent.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct LastProbe {
-    /// Name of the agent.
-    pub agent: String,
-    /// Result of the probe.
-    pub outcome: Lenient<Outcome>,
-    /// Start of the probe.
-    pub probe_at: Time,
-    /// MCP protocol era that the server used: `modern` or `legacy`.
-    pub era: String,
-    /// MCP protocol version that the server used.
-    pub protocol_version: String,
-    /// The protocol that the server used before the current one. Null if it has not changed since
-    /// the coordinator started.
-    pub spoke_before: Option<PreviousProtocol>,
-    /// Description of the problem. This is untrusted text and is escaped.
-    pub detail: Option<String>,
-    /// Name and version that the server reported. This is untrusted text and is escaped.
-    pub server: Option<ServerInfo>,
-    /// The replica that responded, if the monitor's `instance` setting identifies it. This is
-    /// untrusted text and is escaped.
-    pub instance: Option<String>,
-    /// The CDN edge that responded, according to the response headers.
-    pub edge: Option<Lenient<Edge>>,
-}
-
-/// The protocol that a server used before it switched to another.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "SpokeBefore")]
-pub struct PreviousProtocol {
-    /// The previous MCP protocol era.
-    pub era: String,
-    /// The previous MCP protocol version.
-    pub protocol_version: String,
-    /// When the server switched.
-    pub until: Time,
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::network_findings::NetworkFinding;
 use crate::status::{RegionStatus, Status};
-use crate::status_detail::SlowRegion;
+use crate::trouble::SlowRegion;
 use crate::{Lenient, Time};
 
 /// One page of statuses.

@@ -48,6 +48,11 @@ pub struct Transition {
     /// Traceroutes that were run for this transition. Only a monitor's last 8 comparisons are
     /// stored.
     pub trace: Option<TraceComparison>,
+    /// The smallest place that has the affected agents and none that succeeds, such as `region:eu`,
+    /// `provider:aws` or `agent:us-1`. Several are joined with ` + `. Absent unless only some agents are affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub place: Option<String>,
 }
 
 /// The evidence for a verdict.

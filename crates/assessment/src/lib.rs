@@ -34,7 +34,7 @@ pub use grade::Grade;
 pub use impact::{Alert, Impact, Response, Service};
 pub use own_error::is_own_error;
 pub use place::{
-    affected_places, edges, incident_place, place_name, regional_sides, sides, unaffected_places,
+    add_place, affected_places, edges, place_name, regional_sides, sides, unaffected_places,
     uplink_agent, uplink_scope,
 };
 pub use release::{Downtime, excluded_agents};

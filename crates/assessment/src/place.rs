@@ -70,10 +70,13 @@ pub fn regional_sides(incident: &Incident) -> Option<Sides<'_>> {
     Some(sides(evidence)).filter(|sides| is_regional && !sides.affected.is_empty())
 }
 
-/// Returns the place of an incident as the API spells it, if the incident affects only some agents.
-#[must_use]
-pub fn incident_place(incident: &Incident) -> Option<String> {
-    regional_sides(incident)?.label()
+/// Sets the `place` of an incident that leaves the coordinator, and of each member that has its scope.
+pub fn add_place(incident: &mut Incident) {
+    incident.place = regional_sides(incident).and_then(|sides| sides.label());
+    for member in &mut incident.members {
+        let has_scope = member.scope == incident.scope;
+        member.place = incident.place.clone().filter(|_| has_scope);
+    }
 }
 
 /// Names the place of a fault for a title, such as `eu`, `aws (eu, us)` or `agent us-1`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::StatusDetail;
+use api_types::status::Status;
 use model::report::{CheckReport, Connection, SCHEMA_VERSION, ServerInfo, StepReport};
 use model::{CheckId, Era, Outcome, Phase, Report, Revision, Severity, Step, Transport};
 
@@ -121,7 +121,7 @@ pub(crate) fn plain_status() -> serde_json::Value {
 }
 
 /// Returns the [`plain_status`], with `fields` in place of its own.
-pub(crate) fn status_with(fields: &serde_json::Value) -> StatusDetail {
+pub(crate) fn status_with(fields: &serde_json::Value) -> Status {
     let mut status = plain_status();
     for (name, value) in fields.as_object().unwrap() {
         status[name] = value.clone();

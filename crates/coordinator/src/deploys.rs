@@ -27,8 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::GateDetail;
 use api_types::deploys::Deploy;
+use api_types::gates::Gate;
 use parking_lot::Mutex;
 use store::{DynStore, Store as _, StoreError, Transaction};
 use tokio::sync::Notify;
@@ -78,7 +78,7 @@ pub(crate) struct Deploys {
     contracts: Arc<Contracts>,
     prometheus: Option<Prometheus>,
     deploys: Records<Deploy>,
-    gates: Records<GateDetail>,
+    gates: Records<Gate>,
     /// Serialises the hooks, which choose a marker and then write it. Take it before the others.
     hook_writes: WriteLock,
     marker_writes: WriteLock,

@@ -87,7 +87,7 @@ pub use expect::demands::{demands_content, demands_error};
 pub use expect::path::{capture, instance_name};
 pub use file::json::json_depth;
 pub use json_schema::meta::Draft;
-pub use legacy::{read_summary, without_codes};
+pub use legacy::without_codes;
 pub use lifetime::certificate_lifetime;
 pub use monitor::capabilities::{agent_capabilities, required_capabilities};
 pub use monitor::gate::{deserialize_warmup, parse_warmup};

@@ -106,7 +106,7 @@ impl DeploysPage<'_> {
 
 /// `GET /ui/deploys/{id}`.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::deploy(self)|safe }}")]
+#[template(path = "deploy.html")]
 pub struct DeployPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -116,27 +116,11 @@ pub struct DeployPage<'a> {
     pub gates: &'a [Gate],
     /// Incidents. Those that name this deploy are shown.
     pub incidents: &'a [Incident],
-}
-
-/// A [`DeployPage`] that marks false alarms.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "deploy.html")]
-pub struct DeployView<'a> {
-    /// The rest of the page.
-    pub page: DeployPage<'a>,
     /// The IDs of the incidents that are false alarms.
     pub false_alarms: &'a [u64],
 }
 
-impl<'a> std::ops::Deref for DeployView<'a> {
-    type Target = DeployPage<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.page
-    }
-}
-
-impl DeployView<'_> {
+impl DeployPage<'_> {
     fn is_false_alarm(&self, incident: &Incident) -> bool {
         self.false_alarms.contains(&incident.id)
     }

@@ -1,6 +1,5 @@
 //! The page of one deploy gate.
 
-use api_types::GateFindings;
 use api_types::gate_evidence::{ConditionState, Decision, ShareTest};
 use api_types::gates::{Gate, GateOverrideRequest};
 use askama::Template;
@@ -26,24 +25,12 @@ states! {
 /// `GET /ui/gates/{id}`. Its form posts `decision` (`promote` or `rollback`) and `reason` to
 /// `/ui/gates/{id}/override`, and needs the `respond` scope.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::gate(self)?|safe }}")]
+#[template(path = "gate.html")]
 pub struct GatePage<'a> {
     /// The session.
     pub frame: Frame<'a>,
     /// The gate.
     pub gate: &'a Gate,
-}
-
-/// A [`GatePage`] with what the gate saw.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "gate.html")]
-pub struct GateView<'a> {
-    /// The session.
-    pub frame: Frame<'a>,
-    /// The gate.
-    pub gate: &'a Gate,
-    /// Its findings.
-    pub findings: &'a GateFindings,
 }
 
 /// Where a test stands between promotion and rollback.
@@ -77,7 +64,7 @@ impl Meter<'_> {
     }
 }
 
-impl GateView<'_> {
+impl GatePage<'_> {
     fn meters(&self) -> impl Iterator<Item = Meter<'_>> {
         let evidence = &self.gate.evidence;
         let errors = Meter {

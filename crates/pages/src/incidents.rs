@@ -18,8 +18,7 @@ use api_types::incidents::{
 use api_types::member_facts::{FactsByMonitor, MemberFacts};
 use api_types::status::{Status, TraceComparison};
 use api_types::{
-    EDIT_NOTE, StatusDetail, Time, differing_errors, ended_at, facts_in,
-    has_ended_without_recovery, recovered_at,
+    EDIT_NOTE, Time, differing_errors, ended_at, facts_in, has_ended_without_recovery, recovered_at,
 };
 use askama::Template;
 use model::contract::ChangeClass;
@@ -32,14 +31,14 @@ use crate::paths::{Paths, is_regional};
 use crate::state::{State, Stateful as _, Tone};
 use crate::tool_lists::ToolLists;
 use crate::{Frame, Notice};
-pub use list::{IncidentFilters, IncidentsPage, IncidentsView};
+pub use list::{IncidentFilters, IncidentsPage};
 pub(crate) use recovery::Recovery;
 pub use strips::Surroundings;
 
 /// Returns the unresolved incidents in which a monitor fails, if its verdict does not show that.
 pub(crate) fn open_problems<'a>(
     incidents: &'a [Incident],
-    status: &StatusDetail,
+    status: &Status,
 ) -> impl Iterator<Item = (&'a Incident, &'a IncidentMember)> {
     let is_up = status.tone() == Tone::Up;
     let open = incidents
@@ -72,7 +71,7 @@ fn changed_at(delivery: &Delivery) -> Time {
 /// | `/ui/incidents/{id}/notes` | `text`, and `public=true` if it is checked | `respond` |
 /// | `/ui/deliveries/{id}/retry` | `incident`: the incident to return to | `admin` |
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::incident(self)|safe }}")]
+#[template(path = "incident.html")]
 pub struct IncidentPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -86,14 +85,6 @@ pub struct IncidentPage<'a> {
     pub trace: Option<&'a TraceComparison>,
     /// The current record of the incident's deploy, which has its GitOps state.
     pub deploy: Option<&'a Deploy>,
-}
-
-/// An [`IncidentPage`] with the parts for which that type has no field.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "incident.html")]
-pub struct IncidentView<'a> {
-    /// The rest of the page.
-    pub page: IncidentPage<'a>,
     /// The current contract of the monitor, for an incident about tools that still differ. Its form
     /// posts to `/ui/monitors/{name}/approve`.
     pub contract: Option<&'a Contract>,
@@ -123,15 +114,7 @@ pub struct IncidentView<'a> {
     pub surroundings: Option<Surroundings<'a>>,
 }
 
-impl<'a> std::ops::Deref for IncidentView<'a> {
-    type Target = IncidentPage<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.page
-    }
-}
-
-impl IncidentView<'_> {
+impl IncidentPage<'_> {
     fn changed_contract(&self) -> Option<&Contract> {
         self.contract
             .filter(|contract| contract.drift.is_some() && !self.is_about_rollout())

@@ -27,7 +27,6 @@ mod monitor;
 pub mod overview;
 mod paths;
 mod probe;
-mod released;
 mod reports;
 mod slos;
 mod state;
@@ -41,26 +40,23 @@ pub use ack::AckPage;
 pub use askama::Template;
 pub use assets::{ASSETS, Asset};
 pub use charts::{Histogram, Percentile, RegionHistory, RoundTripHistory, RoundTripPoint};
-pub use deploys::{DeployPage, DeployView, DeploysPage};
+pub use deploys::{DeployPage, DeploysPage};
 pub use form::{Field, FormContent, FormPage, Input, Item, Section};
 pub use frame::{Frame, Notice, Scopes};
-pub use gate::{GatePage, GateView};
-pub use incidents::{
-    IncidentFilters, IncidentPage, IncidentView, IncidentsPage, IncidentsView, Surroundings,
-};
-pub use login::{ErrorPage, InvitationPage, LoginPage, LoginView};
+pub use gate::GatePage;
+pub use incidents::{IncidentFilters, IncidentPage, IncidentsPage, Surroundings};
+pub use login::{ErrorPage, InvitationPage, LoginPage};
 pub use maintenance::MaintenancePage;
 pub use manual::{Article, Hit, ManualIndex, ManualPage, ManualSearchPage};
-pub use mesh::{MeshPage, MeshView};
+pub use mesh::MeshPage;
 pub use monitor::{
-    MonitorPage, MonitorView, Period, PhaseHistory, Phases, Probes, Range, STRIP_INTERVALS,
-    StoredProbe, Tab, Uptime, UsualProbe,
+    MonitorPage, Period, PhaseHistory, Phases, Probes, STRIP_INTERVALS, StoredProbe, Tab, Uptime,
+    UsualProbe,
 };
-pub use overview::OverviewPage;
 pub use overview::row::OverviewRow;
 pub use overview::sort::Sort;
-pub use overview::view::OverviewView;
+pub use overview::view::OverviewPage;
 pub use probe::{AddMonitorPage, MonitorForm, ProbePage};
 pub use reports::{PastStatusPage, ReportPage};
-pub use slos::{SloPage, SloView, SlosPage};
+pub use slos::{SloPage, SlosPage};
 pub use tool_lists::ToolLists;

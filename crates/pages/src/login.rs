@@ -4,7 +4,7 @@ use askama::Template;
 
 /// `GET /ui/login?next=PATH`. Its form posts `key`, `stay` and `next` to `/ui/login`.
 #[derive(Debug, Clone, Copy, Default, Template)]
-#[template(ext = "html", source = "{{ crate::released::login(self)|safe }}")]
+#[template(path = "login.html")]
 pub struct LoginPage<'a> {
     /// The page to open after logging in. The handler must check that it is a path under `/ui`.
     pub next: &'a str,
@@ -13,24 +13,8 @@ pub struct LoginPage<'a> {
     /// The token of a single-use link. If it is set, the page has only a button that posts `token`
     /// and `next` to `/ui/login`, so that a link preview does not use up the link.
     pub token: Option<&'a str>,
-}
-
-/// A [`LoginPage`] that can offer single sign-on first.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "login.html")]
-pub struct LoginView<'a> {
-    /// The form for an API key.
-    pub page: LoginPage<'a>,
     /// The URL that starts single sign-on.
     pub sso_url: Option<&'a str>,
-}
-
-impl<'a> std::ops::Deref for LoginView<'a> {
-    type Target = LoginPage<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.page
-    }
 }
 
 /// `GET /ui/invitation?token=`. Its form posts `token` and `stay` to `/ui/invitation`.

@@ -53,7 +53,7 @@ fn last_message(agent: &Agent) -> Option<Time> {
 /// | `/ui/channels/{name}/test` | | `admin` |
 /// | `/ui/deliveries/{id}/retry` | none, which returns to this page | `admin` |
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::mesh(self)|safe }}")]
+#[template(path = "mesh.html")]
 pub struct MeshPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -69,14 +69,6 @@ pub struct MeshPage<'a> {
     pub channels: Option<&'a [ChannelHealth]>,
     /// The latest dead letters, newest first.
     pub dead_letters: &'a [Delivery],
-}
-
-/// A [`MeshPage`] that shows the causes of the agents' faults.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "mesh.html")]
-pub struct MeshView<'a> {
-    /// The rest of the page.
-    pub page: MeshPage<'a>,
     /// What the agents report about their resolvers and proxies.
     pub detail: Option<&'a api_types::agents::AgentListDetail>,
     /// The coordinator's version.
@@ -85,7 +77,7 @@ pub struct MeshView<'a> {
     pub unused_channels: &'a [String],
 }
 
-impl MeshView<'_> {
+impl MeshPage<'_> {
     fn is_unused(&self, channel: &ChannelHealth) -> bool {
         self.unused_channels.contains(&channel.channel)
     }
@@ -147,14 +139,6 @@ impl MeshView<'_> {
             1.. if self.enrolled().iter().all(is_healthy) => Tone::Up,
             _ => witnesses.tone().min(Tone::Degraded),
         }
-    }
-}
-
-impl<'a> std::ops::Deref for MeshView<'a> {
-    type Target = MeshPage<'a>;
-
-    fn deref(&self) -> &MeshPage<'a> {
-        &self.page
     }
 }
 

@@ -23,7 +23,7 @@ use api_types::routes::Routes;
 use api_types::slos::SloStatus;
 use api_types::status::Status;
 use api_types::transitions::Transition;
-use api_types::{REGION_PHASES, StatusDetail, Time};
+use api_types::{REGION_PHASES, Time};
 use askama::Template;
 use model::{MonitorDefinition, ToolReview, Widget, WidgetState, describe_assertion};
 
@@ -42,95 +42,7 @@ pub use phases::{PhaseHistory, Phases};
 pub use probes::{Probes, STRIP_INTERVALS, StoredProbe};
 pub use tab::Tab;
 
-/// The period that a monitor's charts cover.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Range {
-    /// `1h`
-    #[default]
-    Hour,
-    /// `24h`
-    Day,
-    /// `30d`
-    Month,
-}
-
-impl Range {
-    const ALL: [Self; 3] = [Self::Hour, Self::Day, Self::Month];
-
-    /// Parses the `range` parameter.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|range| range.as_str() == text)
-    }
-
-    /// Returns the value of the `range` parameter.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Hour => "1h",
-            Self::Day => "24h",
-            Self::Month => "30d",
-        }
-    }
-
-    /// Returns the length of the period.
-    #[must_use]
-    pub const fn seconds(self) -> u64 {
-        match self {
-            Self::Hour => 3600,
-            Self::Day => 86_400,
-            Self::Month => 30 * 86_400,
-        }
-    }
-
-    /// Returns the step that suits the charts. They also work with other steps.
-    #[must_use]
-    pub const fn step_seconds(self) -> u64 {
-        match self {
-            Self::Hour => 60,
-            Self::Day => 900,
-            Self::Month => 6 * 3600,
-        }
-    }
-}
-
-/// `GET /ui/monitors/{name}?range=1h|24h|30d`.
-///
-/// | Form under `/ui/monitors/{name}` | Fields | Scope |
-/// |---|---|---|
-/// | `/pause`, `/resume`, `/traces` | | `write` |
-/// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) or this page | | `probe` |
-/// | `/approve` | `fingerprint`, `comment`, `all` | `write` |
-#[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::monitor(self)?|safe }}")]
-pub struct MonitorPage<'a> {
-    /// The session.
-    pub frame: Frame<'a>,
-    /// The monitor.
-    pub monitor: &'a Monitor,
-    /// Its status.
-    pub status: &'a Status,
-    /// The selected range.
-    pub range: Range,
-    /// Its history over the range. Only the total needs `phases`.
-    pub history: &'a History,
-    /// The probe durations of the history's points, oldest first.
-    pub histograms: &'a [Histogram],
-    /// Its latest transitions, oldest first. The last eight are shown.
-    pub transitions: &'a [Transition],
-    /// Its contract.
-    pub contract: Option<&'a Contract>,
-    /// The pinned tool list, if its content is stored.
-    pub tools: Option<&'a LockFile>,
-    /// Its incidents that overlap the range, newest first.
-    pub incidents: &'a [Incident],
-    /// Its latest deploys, newest first. Those within the range are marked, and five are listed.
-    pub deploys: &'a [Deploy],
-    /// The SLOs that include it.
-    pub slos: &'a [SloStatus],
-}
-
-/// A [`MonitorPage`] with the parts that were added after its release.
+/// `GET /ui/monitors/{name}`.
 ///
 /// | Parameter | Selects |
 /// |---|---|
@@ -140,13 +52,37 @@ pub struct MonitorPage<'a> {
 /// | `percentile=50\|95\|99` | The percentile that is charted for each region |
 /// | `probes=failures` | Only the probes that were not OK |
 /// | `until=KEY`, `probe=KEY` | Where the list starts. `probe` also expands that probe. |
+///
+/// | Form under `/ui/monitors/{name}` | Fields | Scope |
+/// |---|---|---|
+/// | `/pause`, `/resume`, `/traces` | | `write` |
+/// | `/probe`, answered with a [`ProbePage`](crate::ProbePage) or this page | | `probe` |
+/// | `/approve` | `fingerprint`, `comment`, `all` | `write` |
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "monitor.html")]
-pub struct MonitorView<'a> {
-    /// The other parts. Its `range` is ignored.
-    pub page: MonitorPage<'a>,
-    /// The whole status, of which `page` has a part.
-    pub detail: &'a StatusDetail,
+pub struct MonitorPage<'a> {
+    /// The session.
+    pub frame: Frame<'a>,
+    /// The monitor.
+    pub monitor: &'a Monitor,
+    /// Its status.
+    pub status: &'a Status,
+    /// Its history over the period. Only the total needs `phases`.
+    pub history: &'a History,
+    /// The probe durations of the history's points, oldest first.
+    pub histograms: &'a [Histogram],
+    /// Its latest transitions, oldest first. The last eight are shown.
+    pub transitions: &'a [Transition],
+    /// Its contract.
+    pub contract: Option<&'a Contract>,
+    /// The pinned tool list, if its content is stored.
+    pub tools: Option<&'a LockFile>,
+    /// Its incidents that overlap the period, newest first.
+    pub incidents: &'a [Incident],
+    /// Its latest deploys, newest first. Those within the period are marked, and five are listed.
+    pub deploys: &'a [Deploy],
+    /// The SLOs that include it.
+    pub slos: &'a [SloStatus],
     /// The selected tab. Without one, the page has all parts.
     pub tab: Option<Tab>,
     /// The selected period.
@@ -175,15 +111,7 @@ pub struct MonitorView<'a> {
     pub routes: Option<&'a Routes>,
 }
 
-impl<'a> std::ops::Deref for MonitorView<'a> {
-    type Target = MonitorPage<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.page
-    }
-}
-
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     /// Returns whether the period has probes, but none of them is rolled up yet.
     fn awaits_history(&self) -> bool {
         let mut recent = self.probes.unwrap_or_default().recent.iter();
@@ -201,21 +129,21 @@ impl MonitorView<'_> {
     }
 
     fn paths(&self) -> Option<Paths<'_>> {
-        let mut paths = Paths::of_status(self.status, &self.detail.network_findings);
+        let mut paths = Paths::of_status(self.status, &self.status.network_findings);
         if let Some(routes) = self.routes {
             paths.add_routes(
                 routes,
                 self.status,
-                &self.detail.network_findings,
+                &self.status.network_findings,
                 self.frame,
             );
         }
-        paths.add_addresses(&self.status.monitor, &self.detail.addresses);
+        paths.add_addresses(&self.status.monitor, &self.status.addresses);
         paths.has_content().then_some(paths)
     }
 
     fn all_addresses_work(&self) -> bool {
-        let mut addresses = self.detail.addresses.iter();
+        let mut addresses = self.status.addresses.iter();
         addresses.all(|address| address.state == "ok" && address.failing.is_empty())
     }
 }

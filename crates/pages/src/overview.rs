@@ -8,14 +8,9 @@ pub(crate) mod view;
 
 use std::collections::BTreeMap;
 
-use api_types::history::History;
-use api_types::incidents::Incident;
-use api_types::status::Status;
-use askama::Template;
 use model::verdict::Verdict;
 use serde::Deserialize;
 
-use crate::Frame;
 use crate::state::{State, Stateful as _, Tone};
 use sort::Sort;
 
@@ -206,34 +201,4 @@ impl Query {
     fn is_filtered(&self) -> bool {
         !(self.q.is_empty() && self.verdict.is_empty() && self.label.is_empty())
     }
-}
-
-/// One monitor on the overview.
-#[derive(Debug, Clone)]
-pub struct Row {
-    /// Its status.
-    pub status: Status,
-    /// Its labels.
-    pub labels: BTreeMap<String, String>,
-    /// Its last 30 days with a step of one day. Only `uptime` is read from the points and the total.
-    /// For a new monitor, the points can be its last 30 minutes with a step of one minute.
-    pub days: Option<History>,
-}
-
-/// `GET /ui`, with the parameters of [`Query`].
-#[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::overview(self)?|safe }}")]
-pub struct OverviewPage<'a> {
-    /// The session.
-    pub frame: Frame<'a>,
-    /// The request's parameters.
-    pub query: &'a Query,
-    /// The result of [`Query::select`].
-    pub selection: &'a Selection,
-    /// The selected monitors, in the order of [`Selection::names`].
-    pub rows: &'a [Row],
-    /// Unresolved incidents, newest first. The five most severe are shown.
-    pub incidents: &'a [Incident],
-    /// Number of connected agents.
-    pub agents: usize,
 }

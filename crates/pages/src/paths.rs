@@ -11,7 +11,7 @@ use api_types::incidents::{Incident, IncidentWitness, WitnessState};
 use api_types::network_findings::{AddressStatus, NetworkFinding};
 use api_types::routes::Routes;
 use api_types::status::{Status, TraceComparison};
-use api_types::{Delay, StatusDetail, Time, added_delay};
+use api_types::{Delay, Time, added_delay};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::trace::{Hop, Trace, TraceEnd};
@@ -23,7 +23,7 @@ use crate::state::{State, Stateful as _, Tone};
 use graph::{Graph, Kind};
 
 /// Returns where a fault is in words, such as `provider aws and agent us-1`.
-pub(crate) fn place(status: &StatusDetail) -> Option<String> {
+pub(crate) fn place(status: &Status) -> Option<String> {
     // The scope is less precise.
     let scope = status
         .place
@@ -213,7 +213,7 @@ impl<'a> Paths<'a> {
         let is_degraded = status.verdict == Verdict::Degraded;
         let failing = votes.failing.iter().map(|vote| {
             let state = if is_degraded {
-                status.shown()
+                crate::state::of_verdict(status)
             } else {
                 WitnessState::Failing.shown()
             };

@@ -179,30 +179,14 @@ impl SlosPage<'_> {
 /// `GET /ui/slos/{name}?month=YYYY-MM`. It links to `GET /ui/slos/{name}/report.csv?month=YYYY-MM`,
 /// and the list links to the same URL without a month.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::slo(self)|safe }}")]
+#[template(path = "slo.html")]
 pub struct SloPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
     /// The SLO, with `burn_down` and `report`.
     pub slo: &'a SloStatus,
-}
-
-/// An [`SloPage`] that names the monitors for which only the login is checked.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "slo.html")]
-pub struct SloView<'a> {
-    /// The rest of the page.
-    pub page: SloPage<'a>,
     /// The names of those monitors.
     pub login_only: &'a [String],
-}
-
-impl<'a> std::ops::Deref for SloView<'a> {
-    type Target = SloPage<'a>;
-
-    fn deref(&self) -> &SloPage<'a> {
-        &self.page
-    }
 }
 
 impl SloPage<'_> {

@@ -5,7 +5,7 @@ use std::fmt;
 use api_types::deliveries::{ChannelState, DeliveryState};
 use api_types::incidents::{Incident, IncidentSeverity, MemberState, WitnessState};
 use api_types::status::{RegionStatus, Status};
-use api_types::{Lenient, StatusDetail, is_closed_without_recovery, recovered_at};
+use api_types::{Lenient, is_closed_without_recovery, recovered_at};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::contract::ChangeClass;
@@ -239,18 +239,17 @@ impl Stateful for RegionStatus {
     }
 }
 
-impl Stateful for Status {
-    fn shown(&self) -> State {
-        if self.paused {
-            Tone::Paused.named("Paused")
-        } else {
-            self.verdict.shown()
-        }
+/// Returns the state of a monitor's verdict, even if that is ignored or recovering.
+pub(crate) fn of_verdict(status: &Status) -> State {
+    if status.paused {
+        Tone::Paused.named("Paused")
+    } else {
+        status.verdict.shown()
     }
 }
 
 /// Returns the state of a region. One that has only the monitor's ignored problem is drawn as healthy.
-pub(crate) fn of_region(region: &RegionStatus, status: &StatusDetail) -> State {
+pub(crate) fn of_region(region: &RegionStatus, status: &Status) -> State {
     let is_degraded = region.state == RegionState::Degraded;
     let is_slow = status.slow_regions.contains_key(&region.region);
     // The API's state follows a slowdown only after 5 minutes.
@@ -268,14 +267,14 @@ pub(crate) fn of_region(region: &RegionStatus, status: &StatusDetail) -> State {
     }
 }
 
-impl Stateful for StatusDetail {
+impl Stateful for Status {
     fn shown(&self) -> State {
         if self.is_ignored && !self.paused {
             Tone::Up.named("Up, 1 ignored")
         } else if self.is_recovering && !self.paused {
             Tone::Unknown.named("Recovering")
         } else {
-            self.status.shown()
+            of_verdict(self)
         }
     }
 }
@@ -302,7 +301,7 @@ mod tests {
     use crate::tests::sample;
 
     fn first_region(status: Value) -> State {
-        let status: StatusDetail = serde_json::from_value(status).unwrap();
+        let status: Status = serde_json::from_value(status).unwrap();
         of_region(&status.regions[0], &status)
     }
 

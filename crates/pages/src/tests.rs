@@ -2,6 +2,7 @@
 //!
 //! To look at them, set `PARALLAX_PAGES_DIR`, run the tests and serve that directory over HTTP.
 
+mod blank;
 mod headline;
 mod incident_page;
 pub(crate) mod sample;
@@ -14,7 +15,8 @@ use api_types::deploys::DeployDetail;
 use api_types::incidents::Incident;
 use api_types::slos::SloStatus;
 
-use crate::overview::{PAGE_SIZE, Query, Row};
+use crate::OverviewRow;
+use crate::overview::{PAGE_SIZE, Query};
 use crate::*;
 use sample::{Decoder, MONITORS};
 use site::{ALL_SCOPES, Site, entry, frame, row};
@@ -111,15 +113,9 @@ fn only_web_urls_become_links() {
             detail: &detail,
             gates: &[],
             incidents: &[],
+            false_alarms: &[],
         };
-        let incident = IncidentPage {
-            frame,
-            incident: &incident,
-            deliveries: &[],
-            status: None,
-            trace: None,
-            deploy: None,
-        };
+        let incident = blank::incident(frame, &incident);
         let html = format!("{deploy}{incident}");
         let links = attributes(&html, "href")
             .into_iter()
@@ -288,7 +284,12 @@ fn slo_pages(slo: &SloStatus) -> [String; 2] {
     let (frame, slos) = (Frame::default(), std::slice::from_ref(slo));
     [
         SlosPage { frame, slos }.render(),
-        SloPage { frame, slo }.render(),
+        SloPage {
+            frame,
+            slo,
+            login_only: &[],
+        }
+        .render(),
     ]
     .map(Result::unwrap)
 }
@@ -367,15 +368,7 @@ fn timeline_leaves_deliveries_to_their_own_list_and_a_closure_is_no_recovery() {
     incident["state"] = "resolved".into();
     incident["resolved_at"] = incident["opened_at"].clone();
     incident["resolved_by"] = "ci".into();
-    let html = IncidentPage {
-        frame: frame(ALL_SCOPES),
-        incident: &PLAIN.decode(incident),
-        deliveries: &[],
-        status: None,
-        trace: None,
-        deploy: None,
-    }
-    .to_string();
+    let html = blank::incident(frame(ALL_SCOPES), &PLAIN.decode(incident)).to_string();
     assert!(!html.contains("ops received") && !html.contains("Resolved"));
     assert!(html.contains("Closed by ci") && html.contains("without a recovery"));
 }
@@ -390,15 +383,7 @@ fn rejected_note_is_shown_again() {
         ..frame(ALL_SCOPES)
     };
     let incident = &PLAIN.decode(sample::incidents()[0].take());
-    let html = IncidentPage {
-        frame,
-        incident,
-        deliveries: &[],
-        status: None,
-        trace: None,
-        deploy: None,
-    }
-    .to_string();
+    let html = blank::incident(frame, incident).to_string();
     assert!(html.contains(">a &#60;b&#62; note</textarea>"));
     assert!(html.contains(r#"value="true" checked"#));
     assert!(html.contains("<span>&#60;b&#62;</span>"));
@@ -461,14 +446,11 @@ fn overview_of_ten_thousand_monitors_is_paged_and_small() {
             row.status.monitor.clone_from(name);
             row
         };
-        let rows: &Vec<Row> = &selection.names.iter().map(named).collect();
+        let rows: &Vec<OverviewRow> = &selection.names.iter().map(named).collect();
         let html = OverviewPage {
-            frame: frame(ALL_SCOPES),
-            query,
-            selection,
             rows,
-            incidents: &[],
             agents: 8,
+            ..blank::overview(frame(ALL_SCOPES), query, selection)
         }
         .to_string();
         assert!(html.len() < 150_000, "{} bytes", html.len());
@@ -489,12 +471,8 @@ fn overview_does_not_report_health_without_a_connected_agent() {
     }]);
     for agents in [0, 1] {
         let page = OverviewPage {
-            frame: frame(ALL_SCOPES),
-            query,
-            selection,
-            rows: &[],
-            incidents: &[],
             agents,
+            ..blank::overview(frame(ALL_SCOPES), query, selection)
         };
         let html = page.to_string();
         assert_eq!(html.contains("All monitors are up"), agents > 0);

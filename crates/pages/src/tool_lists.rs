@@ -15,6 +15,7 @@ use text_diff::TextDiff;
 pub struct ToolLists(BTreeMap<String, LockFile>);
 
 impl ToolLists {
+    #[cfg(test)]
     pub(crate) const EMPTY: &Self = &Self(BTreeMap::new());
 
     /// Adds a list.

@@ -72,29 +72,44 @@ mod tests {
 
     #[test]
     fn error_starts_with_the_words_of_the_alert() {
-        for (summary, raw, headline) in [
+        for ((step, reason, http_status, finding), raw, headline) in [
             (
-                "tools_call failed in receive: tool_error: isError: db: no slots",
+                ("tools_call", "tool_error", None, "isError: db: no slots"),
                 "db: no slots",
                 "Error from the tool",
             ),
             (
-                "tools_list failed in receive: server_5xx: 500 Oops, text/plain: no slots",
+                (
+                    "tools_list",
+                    "server_5xx",
+                    Some(500),
+                    "500 Oops, text/plain: no slots",
+                ),
                 "no slots",
                 "HTTP 500 from the server on tools/list",
             ),
             (
-                "tools_list failed in receive: server_5xx: 500 Oops",
+                ("tools_list", "server_5xx", Some(500), "500 Oops"),
                 "500 Oops",
                 "HTTP 500 from the server on tools/list",
             ),
             (
-                "initialize failed in tls: tls_timeout: no answer after 10.0 s; the limit is `step_timeout`",
+                (
+                    "initialize",
+                    "tls_timeout",
+                    None,
+                    "no answer after 10.0 s; the limit is `step_timeout`",
+                ),
                 "no answer after 10.0 s; the limit is `step_timeout`",
                 "TLS handshake timed out",
             ),
         ] {
-            let error = ShownError::of_probe(&crate::released::failed_probe(summary).unwrap());
+            let error = ShownError::of_probe(&FailedProbe {
+                step: step.parse().unwrap(),
+                reason: reason.parse().unwrap(),
+                http_status,
+                finding: finding.to_owned(),
+            });
             assert_eq!((&*error.headline, &*error.raw), (headline, raw));
         }
     }

@@ -1,9 +1,11 @@
 //! `parallax deploy`: records and lists deploys.
 
+use api_types::Time;
 use api_types::deploys::{
     Deploy, DeployDetail, DeployKind, DeployList, DeployRequest, DeployResult, ProbeSummary,
 };
-use api_types::{GateDetail, GateDetailList, Time};
+use api_types::gates::Gate;
+use api_types::gates::GateList;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use model::MonitorId;
@@ -307,12 +309,12 @@ async fn show(args: ShowArgs) -> Result<(), Error> {
 }
 
 /// Returns all gates of a deploy with the worst first.
-async fn gates_of(api: &Options, deploy: u64) -> Result<Vec<GateDetail>, Error> {
+async fn gates_of(api: &Options, deploy: u64) -> Result<Vec<Gate>, Error> {
     let mut gates = Vec::new();
     let mut after = String::new();
     loop {
         let request = Request::get(&format!("/api/v1/gates?deploy={deploy}{after}"));
-        let page: GateDetailList = api.call(&request).await?;
+        let page: GateList = api.call(&request).await?;
         gates.extend(page.gates);
         match page.next_after {
             Some(id) => after = format!("&after={id}"),

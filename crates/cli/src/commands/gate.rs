@@ -3,8 +3,8 @@
 mod rules;
 mod wait;
 
-use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
 use api_types::gates::{GateList, GateOverrideRequest};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use model::MonitorId;
@@ -160,7 +160,7 @@ async fn start(args: RunArgs) -> Result<u8, Error> {
 
 async fn show(args: ShowArgs) -> Result<u8, Error> {
     let request = Request::get(&format!("/api/v1/gates/{}", args.id));
-    let mut gates: Vec<GateDetail> = vec![args.api.call(&request).await?];
+    let mut gates: Vec<Gate> = vec![args.api.call(&request).await?];
     if args.waits {
         gates = args.wait.until_decided(&args.api, gates).await?;
     }
@@ -178,7 +178,7 @@ async fn override_decision(args: OverrideArgs) -> Result<u8, Error> {
         reason: args.reason,
     };
     let request = Request::post(&format!("/api/v1/gates/{}/override", args.id)).json(&body);
-    let gate: GateDetail = args.api.call(&request).await?;
+    let gate: Gate = args.api.call(&request).await?;
     Ok(report(std::slice::from_ref(&gate), &gate, args.output)?)
 }
 

@@ -9,11 +9,11 @@ mod warnings;
 
 use std::time::Duration;
 
+use api_types::Lenient;
 use api_types::contract::Contract;
 use api_types::status::{RegionStatus, Status};
 use api_types::statuses::OnlyChecks;
 use api_types::transitions::{Transition, TransitionList};
-use api_types::{Lenient, StatusDetail};
 use clap::Args;
 use model::report::Edge;
 use model::verdict::Verdict;
@@ -110,7 +110,7 @@ async fn one_monitor(args: &StatusArgs, monitor: &str) -> Result<String, Error> 
 
 /// Returns a monitor's status and its recent transitions as text.
 pub(crate) async fn details(api: &Options, monitor: &str) -> Result<String, Error> {
-    let status: StatusDetail = fetch(api, monitor).await?.parse()?;
+    let status: Status = fetch(api, monitor).await?.parse()?;
     let mut text = render_details(&status);
     if !status.paused {
         for warning in warnings::of(&status, &warnings::open_incidents(api).await) {
@@ -147,7 +147,7 @@ async fn depth_note(api: &Options, name: &str) -> Option<String> {
 }
 
 /// Names the changes in each tool list that differs from the pinned one.
-fn tool_changes(contract: &Contract, status: &StatusDetail) -> String {
+fn tool_changes(contract: &Contract, status: &Status) -> String {
     let groups = contract
         .seen
         .iter()
@@ -193,7 +193,7 @@ fn row(status: &Status) -> [String; 6] {
     ]
 }
 
-fn render_details(status: &StatusDetail) -> String {
+fn render_details(status: &Status) -> String {
     let mut lines = format!(
         "{}  {}  since {}\n{}\nurl: {}\n",
         text(&status.monitor),
@@ -289,7 +289,7 @@ fn verdict_word(verdict: &Lenient<Verdict>, reason: Option<&str>) -> String {
 }
 
 /// Like [`verdict_word`], with the words of the web UI for a terminal. A pipe always gets the verdict.
-fn state_word(status: &StatusDetail) -> String {
+fn state_word(status: &Status) -> String {
     let is_for_people = style::terminal_width().is_some() && !status.paused;
     if is_for_people && status.is_ignored {
         "UP".to_owned()
@@ -320,7 +320,7 @@ pub(crate) fn verdict(status: &Status) -> String {
 
 /// Describes a suspected failure that is not yet confirmed. Returns an empty string if there is
 /// none.
-fn suspicion(status: &StatusDetail) -> String {
+fn suspicion(status: &Status) -> String {
     let Some(since) = status.suspected_since else {
         return String::new();
     };

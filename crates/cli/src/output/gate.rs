@@ -2,8 +2,8 @@
 
 pub(crate) mod text;
 
-use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
 use clap::ValueEnum;
 use serde::Serialize;
 
@@ -25,7 +25,7 @@ pub(crate) enum GateFormat {
 
 /// Returns the decision for several gates. A decision that this version does not know is not a
 /// promotion.
-pub(crate) fn overall(gates: &[GateDetail]) -> Decision {
+pub(crate) fn overall(gates: &[Gate]) -> Decision {
     let worst = gates.iter().min_by_key(|gate| gate.rank());
     let decision = worst.and_then(|gate| gate.decision.known().copied());
     decision.unwrap_or(Decision::Inconclusive)
@@ -40,7 +40,7 @@ pub(super) const fn exit_code(decision: Decision) -> u8 {
 }
 
 /// Returns the gates with the worst decision first.
-pub(crate) fn worst_first(gates: &[GateDetail]) -> Vec<GateDetail> {
+pub(crate) fn worst_first(gates: &[Gate]) -> Vec<Gate> {
     let mut gates = gates.to_vec();
     gates.sort_by_key(|gate| gate.rank());
     gates
@@ -48,7 +48,7 @@ pub(crate) fn worst_first(gates: &[GateDetail]) -> Vec<GateDetail> {
 
 /// Prints gates with the worst first, or `document` in the JSON format. Returns the exit status.
 pub(crate) fn report(
-    gates: &[GateDetail],
+    gates: &[Gate],
     document: &impl Serialize,
     format: GateFormat,
 ) -> std::io::Result<u8> {
@@ -72,7 +72,7 @@ pub(crate) fn report(
     Ok(code)
 }
 
-pub(super) fn annotation(gate: &GateDetail) -> String {
+pub(super) fn annotation(gate: &Gate) -> String {
     let is_promoted = gate.decision == Decision::Promote;
     let command = if is_promoted { "notice" } else { "error" };
     let title = github::property(&text::title(gate));
@@ -83,7 +83,7 @@ pub(super) fn annotation(gate: &GateDetail) -> String {
 }
 
 /// Renders the Markdown for GitHub's step summary.
-pub(super) fn summary(gate: &GateDetail) -> String {
+pub(super) fn summary(gate: &Gate) -> String {
     let mark = if gate.decision == Decision::Promote {
         "✅"
     } else {
@@ -104,7 +104,7 @@ pub(super) fn summary(gate: &GateDetail) -> String {
 }
 
 /// Renders the step outputs as `name=value` lines. No value contains a newline.
-fn outputs(gate: &GateDetail, decision: Decision, code: u8) -> String {
+fn outputs(gate: &Gate, decision: Decision, code: u8) -> String {
     let last_promoted = gate.last_promoted_version.as_deref().unwrap_or_default();
     format!(
         "decision={}\nverdict={}\ngate-id={}\nlast-promoted-version={}\nexit-code={code}\n",
@@ -124,11 +124,9 @@ mod tests {
 
     #[test]
     fn only_promotions_of_all_gates_promote() {
-        let gate = |decision| {
-            GateDetail::from(Gate {
-                decision,
-                ..Gate::new(1, "docs", Time::default())
-            })
+        let gate = |decision| Gate {
+            decision,
+            ..Gate::new(1, "docs", Time::default())
         };
         let promoted = || gate(Decision::Promote.into());
         for (other, expected) in [

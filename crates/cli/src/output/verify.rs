@@ -2,7 +2,7 @@
 
 mod printer;
 
-use api_types::GateDetail;
+use api_types::gates::Gate;
 use model::monitor::FieldChange;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -90,7 +90,7 @@ pub(crate) struct Verification {
     probe: Option<Probed>,
     pub(crate) monitor: Option<Registered>,
     pub(crate) deploy: Option<Marked>,
-    gate: Option<GateDetail>,
+    gate: Option<Gate>,
     pub(crate) warnings: Vec<String>,
     /// The first failure.
     failure: Option<Failure>,
@@ -113,7 +113,7 @@ impl Verification {
         self.probe.is_some()
     }
 
-    pub(crate) fn set_gate(&mut self, decided: GateDetail) {
+    pub(crate) fn set_gate(&mut self, decided: Gate) {
         let code = gate::exit_code(gate::overall(std::slice::from_ref(&decided)));
         self.conclude(Step::Gate, code, gate::text::headline(&decided), false);
         self.gate = Some(decided);
@@ -180,7 +180,7 @@ impl Verification {
             return model::text::line(&failure.message, 2000);
         }
         let probe = self.probe.iter().map(Probed::line);
-        let gate = self.gate.iter().map(|gate| gate::text::headline(gate));
+        let gate = self.gate.iter().map(gate::text::headline);
         let parts: Vec<_> = probe.chain(self.records()).chain(gate).collect();
         model::text::line(&parts.join("; "), 2000)
     }

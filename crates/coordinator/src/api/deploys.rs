@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use api_types::deploys::{DeployDetail, DeployList, DeployRequest};
+use api_types::gates::Gate;
+use api_types::gates::GateList;
 use api_types::gates::{GateOverrideRequest, GateRequest};
-use api_types::{GateDetail, GateDetailList};
 use axum::Extension;
 use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse as _, Response};
@@ -129,7 +130,7 @@ pub(super) async fn list_gates(
     State(state): Shared,
     Key(key): Key,
     query: Query,
-) -> Result<axum::Json<GateDetailList>, Problem> {
+) -> Result<axum::Json<GateList>, Problem> {
     let filter = filter(&query)?;
     let deploys = query.value("deploy", parse_deploys)?.unwrap_or_default();
     let gates = state.features.deploys.gates(&key, &filter, &deploys);
@@ -154,7 +155,7 @@ pub(super) async fn show_gate(
     request_permit: Option<Extension<RequestPermit>>,
     Id(id): Id,
     query: Result<Query, Problem>,
-) -> Result<axum::Json<GateDetail>, Problem> {
+) -> Result<axum::Json<Gate>, Problem> {
     let id = number("gate", &id)?;
     let mut wait = query?.wait()?.min(MAX_WAIT);
 
@@ -183,7 +184,7 @@ pub(super) async fn override_gate(
     Key(key): Key,
     Id(id): Id,
     Json(request): Json<GateOverrideRequest>,
-) -> Result<axum::Json<GateDetail>, Problem> {
+) -> Result<axum::Json<Gate>, Problem> {
     let id = number("gate", &id)?;
     Ok(axum::Json(
         state

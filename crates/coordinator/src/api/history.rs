@@ -11,12 +11,11 @@ use std::sync::Arc;
 use api_types::history::{
     History, HistoryCount, HistoryLatency, HistoryPhase, HistoryPoint, HistorySummary,
 };
-use api_types::{AddedField, ObservedHistory, Time, ToolHistory};
+use api_types::{ObservedHistory, Time, ToolHistory};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use jiff::tz::TimeZone;
-use serde_json::{Value, json};
 use store::{DynStore, History as _};
 use window::{Distribution, Level, QUANTILE_ERROR, Rollup};
 
@@ -92,27 +91,12 @@ pub(super) async fn history(
         .await
         .ok()
         .map(|[availability]| availability.observed_percent);
-    let mut body = json!(ObservedHistory {
+    let body = ObservedHistory {
         hint: hint::missing_rollups(&query, &history),
         history,
         observed_percent,
-    });
-    add_p95(&mut body["total"], &aggregate.total);
-    for (index, rollup) in aggregate.points.values().enumerate() {
-        add_p95(&mut body["points"][index], rollup);
-    }
+    };
     Ok((Extension(Arc::new(aggregate)), axum::Json(body)).into_response())
-}
-
-/// Adds the 95th percentiles to the JSON of a rollup's [`summary`].
-fn add_p95(summary: &mut Value, rollup: &Rollup) {
-    let p95_ms = |distribution: &Distribution| distribution.quantile(0.95).map(millis);
-    AddedField::P95.set(&mut summary["latency"], p95_ms(&rollup.duration));
-
-    let phases = summary["phases"].as_array_mut().into_iter().flatten();
-    for (phase, p95_ms) in phases.zip(rollup.phases.values().filter_map(p95_ms)) {
-        AddedField::P95.set(&mut phase["latency"], Some(p95_ms));
-    }
 }
 
 pub(super) async fn tool_latency(
@@ -260,6 +244,7 @@ fn latency(distribution: &Distribution) -> Option<HistoryLatency> {
     Some(HistoryLatency {
         p50_ms: millis(distribution.quantile(0.5)?),
         p90_ms: millis(distribution.quantile(0.9)?),
+        p95_ms: distribution.quantile(0.95).map(millis),
         p99_ms: millis(distribution.quantile(0.99)?),
         max_ms: millis(distribution.max_us()),
         mean_ms: millis(distribution.sum_us() / distribution.count().max(1)),

@@ -5,11 +5,11 @@ use std::str::FromStr;
 
 use api_types::failures::{IncidentDetail, NewFalseAlarm};
 use api_types::incidents::{
-    Incident, IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
+    IncidentAction, IncidentList, IncidentResolution, NewIncident, NewNote,
 };
+use api_types::status_pages::ChangedIncident;
 use api_types::status_pages::NoteCorrection;
-use api_types::{AddedField, set_incident_place};
-use assessment::incident_place;
+use assessment::add_place;
 use axum::Extension;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, Path, Request, State};
@@ -17,9 +17,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http_body::Body as _;
 use incident::Author;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 
 use super::Shared;
 use super::keys::{Actor, Caller, restricted_key};
@@ -75,7 +73,7 @@ pub(super) async fn list(
     State(state): Shared,
     Extension(caller): Extension<Caller>,
     query: Query,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<IncidentList>, Problem> {
     let mut filter = filter(&query)?;
     match &filter.monitors {
         Some(monitors) => caller.require(monitors.iter().map(String::as_str))?,
@@ -93,25 +91,22 @@ pub(super) async fn list(
         severity: query.value("severity", str::parse)?,
     };
 
-    let (incidents, next_after) = state
+    let (mut incidents, next_after) = state
         .features
         .incidents
         .search(filter, &search, &is_visible)
         .await?;
-    let list = IncidentList {
+
+    let marks = state.features.incidents.false_alarms().await?;
+    for incident in &mut incidents {
+        add_place(incident);
+        incident.false_alarm = marks.of(incident).cloned();
+    }
+    Ok(axum::Json(IncidentList {
         as_of: telemetry::clock::wall().into(),
         incidents,
         next_after,
-    };
-
-    let marks = state.features.incidents.false_alarms().await?;
-    let mut body = json!(list);
-    for (index, incident) in list.incidents.iter().enumerate() {
-        let listed = &mut body["incidents"][index];
-        set_incident_place(listed, incident_place(incident).as_deref());
-        AddedField::FALSE_ALARM.set(listed, marks.of(incident).map(|mark| json!(mark)));
-    }
-    Ok(axum::Json(body))
+    }))
 }
 
 /// Returns an incident with its failures and deliveries.
@@ -119,7 +114,7 @@ pub(super) async fn show(
     State(state): Shared,
     Extension(caller): Extension<Caller>,
     Id(id): Id,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<IncidentDetail>, Problem> {
     let (id, incidents) = (number(&id)?, &state.features.incidents);
     let is_visible = |name: &str| caller.allows(name);
     let found = incidents.get_with_facts(id, &is_visible).await?;
@@ -136,17 +131,11 @@ pub(super) async fn show(
     detail.facts = facts;
     detail.closes_at = closes_at;
     detail.hidden_deliveries = incidents.hidden_deliveries(id, monitors).await?;
-    detail.false_alarm = incidents.false_alarm(&detail.incident).await?;
+    detail.incident.false_alarm = incidents.false_alarm(&detail.incident).await?;
     let deploys = &state.features.deploys;
     detail.gitops = deploys.gitops_states(&detail.incident.monitors).await?;
-    Ok(with_place(&detail, &detail.incident))
-}
-
-/// Returns the JSON of `body`, which has the fields of `incident`, with the incident's place.
-pub(super) fn with_place(body: &impl Serialize, incident: &Incident) -> axum::Json<Value> {
-    let mut body = json!(body);
-    set_incident_place(&mut body, incident_place(incident).as_deref());
-    axum::Json(body)
+    add_place(&mut detail.incident);
+    Ok(axum::Json(detail))
 }
 
 /// Opens a manual incident or a drill.
@@ -171,7 +160,7 @@ pub(super) async fn acknowledge(
     Id(id): Id,
     query: Query,
     Action(action): Action<IncidentAction>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
     let incident = incidents
@@ -186,7 +175,7 @@ pub(super) async fn note(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Json(note): Json<NewNote>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, note.public);
     let incident = incidents.note(id, author(&caller, &actor), note).await?;
@@ -202,7 +191,7 @@ pub(super) async fn correct_note(
     Extension(Actor(actor)): Extension<Actor>,
     path: NotePath,
     Json(note): Json<NoteCorrection>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     revise_note(&state, &caller, &actor, path, Some(&note.text)).await
 }
 
@@ -211,7 +200,7 @@ pub(super) async fn withdraw_note(
     Extension(caller): Extension<Caller>,
     Extension(Actor(actor)): Extension<Actor>,
     path: NotePath,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     revise_note(&state, &caller, &actor, path, None).await
 }
 
@@ -221,7 +210,7 @@ async fn revise_note(
     actor: &str,
     path: NotePath,
     text: Option<&str>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let Path((id, note)) = path.map_err(|_| Problem::invalid_path())?;
     let id = authorise(state, caller, &id).await?;
     let number = note.parse().map_err(|_| ActionError::UnknownNote(id))?;
@@ -240,7 +229,7 @@ pub(super) async fn resolve(
     Id(id): Id,
     query: Query,
     Action(action): Action<IncidentResolution>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<ChangedIncident>, Problem> {
     let id = authorise(&state, &caller, &id).await?;
     let (incidents, is_public) = (&state.features.incidents, action.public);
     let incident = incidents
@@ -255,7 +244,7 @@ pub(super) async fn mark_false_alarm(
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
     Json(mark): Json<NewFalseAlarm>,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<IncidentDetail>, Problem> {
     let number = authorise(&state, &caller, &id).await?;
     state
         .features
@@ -270,7 +259,7 @@ pub(super) async fn unmark_false_alarm(
     Extension(caller): Extension<Caller>,
     Extension(Actor(actor)): Extension<Actor>,
     Id(id): Id,
-) -> Result<axum::Json<Value>, Problem> {
+) -> Result<axum::Json<IncidentDetail>, Problem> {
     let number = authorise(&state, &caller, &id).await?;
     state
         .features

@@ -4,7 +4,7 @@ mod explanation;
 mod ignored;
 
 use api_types::status::{FailingAgent, HostingGroup, Status, SuspectedBy, Witnesses};
-use api_types::{FailingShare, Lenient, StatusDetail, Time};
+use api_types::{FailingShare, Lenient, Time};
 use axum::Json;
 use axum::extract::State;
 use model::monitor::OutageRule;
@@ -24,10 +24,7 @@ use crate::diagnostics::traceroute;
 use crate::state::AppState;
 use crate::status::detail::MonitorDetail;
 
-pub(super) async fn monitor(
-    State(state): Shared,
-    Id(id): Id,
-) -> Result<Json<StatusDetail>, Problem> {
+pub(super) async fn monitor(State(state): Shared, Id(id): Id) -> Result<Json<Status>, Problem> {
     let monitor = state.store.monitor(&parse_id(&id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
     let twin = monitor.spec.twin.as_ref();
@@ -40,8 +37,8 @@ pub(super) async fn monitor(
 pub(super) async fn build(
     state: &AppState,
     monitor: &Monitor,
-    view: MonitorDetail,
-) -> Result<StatusDetail, Problem> {
+    mut view: MonitorDetail,
+) -> Result<Status, Problem> {
     let trace = traceroute::current_comparison(&state.store, &monitor.id, &view).await?;
     let warnings = from_detail(state, monitor, &view);
     let wall = telemetry::clock::wall();
@@ -53,13 +50,20 @@ pub(super) async fn build(
     let (rollout, suspected_by) = (view.rollout(), suspected_by(&view));
     let (failed_probes, failed_checks) = (view.failed_probes(), view.failed_checks());
     let is_ignored = is_ignored(state, monitor.id.as_str(), &view.verdict);
+    let regions = view.take_regions();
     let mut current = view.verdict;
     let group = current.evidence.group.take().map(hosting_group);
     let assigned = view.witnesses.len();
     let drift = view.contract.as_ref().and_then(contract::drift);
     let flags = present_flags(current.flags, monitor, view.quorum, drift.is_some());
     let credentials = &state.monitors.credentials;
-    let status = Status {
+    let summaries = state.monitors.status.summaries();
+    let options = state
+        .scheduling
+        .assignments
+        .options
+        .get(monitor.id.as_str());
+    Ok(Status {
         monitor: monitor.id.to_string(),
         generation: monitor.generation,
         url: monitor.spec.url.to_string(),
@@ -83,14 +87,7 @@ pub(super) async fn build(
         warnings: convert::field_errors(texts(warnings)),
         maintenance,
         twin: view.twin.map(|(twin, _)| twin),
-        regions: view.regions,
-    };
-    let summaries = state.monitors.status.summaries();
-    let options = state.scheduling.assignments.options.get(&status.monitor);
-    Ok(StatusDetail {
-        status,
-        phases: view.phases,
-        p90_ms: view.p90_ms,
+        regions,
         independent_agents: Some(view.independent_assigned),
         failing_share: view.share.map(failing_share),
         why_without_error,

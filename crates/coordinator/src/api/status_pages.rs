@@ -122,7 +122,7 @@ pub(super) fn check_note(
     state: &AppState,
     incident: Incident,
     is_public: bool,
-) -> Json<serde_json::Value> {
+) -> Json<ChangedIncident> {
     let mut changed = ChangedIncident::from(incident);
     if is_public && let Some(cause) = why_unpublished(state, &changed.incident) {
         changed.warnings.push(FieldError {
@@ -130,7 +130,8 @@ pub(super) fn check_note(
             detail: format!("no status page shows this note, because {cause}"),
         });
     }
-    super::incidents::with_place(&changed, &changed.incident)
+    assessment::add_place(&mut changed.incident);
+    Json(changed)
 }
 
 fn why_unpublished(state: &AppState, incident: &Incident) -> Option<&'static str> {

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
-use api_types::{StatusDetail, Time, only_checks};
+use api_types::{Time, only_checks};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -35,8 +35,8 @@ const BATCH_SIZE: usize = 250;
 /// Distinguishes a cursor from other Base64 text.
 const CURSOR_PREFIX: &str = "after:";
 
-pub(super) type Page = StatusList<StatusDetail>;
-type Item = ListedStatus<StatusDetail>;
+pub(super) type Page = StatusList;
+type Item = ListedStatus;
 
 pub(super) async fn list(
     State(state): Shared,
@@ -107,7 +107,7 @@ async fn region_hint(
 
 fn set_time(page: &mut Page, time: Time) {
     let details = page.statuses.iter_mut().flat_map(|it| &mut it.detail);
-    details.for_each(|detail| detail.status.as_of = time);
+    details.for_each(|detail| detail.as_of = time);
 }
 
 fn parse_region(text: &str) -> Result<String, String> {

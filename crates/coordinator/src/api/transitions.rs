@@ -1,8 +1,8 @@
 //! The handler that lists the changes of a monitor's verdict.
 
+use api_types::Time;
 use api_types::status::TraceComparison;
 use api_types::transitions::{Evidence, EvidenceGroup, FailingVote, Transition, TransitionList};
-use api_types::{AddedField, Time};
 use axum::Json;
 use axum::extract::State;
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ pub(super) async fn list(
     State(state): Shared,
     Id(id): Id,
     query: Result<Query, Problem>,
-) -> Result<Json<Value>, Problem> {
+) -> Result<Json<TransitionList>, Problem> {
     let monitor = parse_id(&id)?;
     let known = state.store.monitor(&monitor).await?;
     known.ok_or_else(|| Problem::no_monitor(&id))?;
@@ -29,28 +29,24 @@ pub(super) async fn list(
     let stored = state.store.transitions(&monitor, limit).await?;
     let traces = traceroute::load(&state.store, &monitor).await?;
 
-    let (mut transitions, mut places) = (Vec::new(), Vec::new());
+    let mut transitions = Vec::new();
     for (seq, bytes) in stored.into_iter().rev() {
         let Some(row) = Row::decode(&monitor, seq, &bytes) else {
             continue;
         };
         let trace = traces.iter().find(|trace| trace.belongs_to(&row.change));
-        transitions.push(transition(seq, row.change, trace.cloned().map(Into::into)));
-        places.push(row.place);
+        transitions.push(transition(seq, row, trace.cloned().map(Into::into)));
     }
 
-    let mut body = json!(TransitionList {
+    Ok(Json(TransitionList {
         monitor: id,
         as_of: telemetry::clock::wall().into(),
         transitions,
-    });
-    for (index, place) in places.into_iter().enumerate() {
-        AddedField::PLACE.set(&mut body["transitions"][index], place);
-    }
-    Ok(Json(body))
+    }))
 }
 
-fn transition(seq: u64, change: verdict::Transition, trace: Option<TraceComparison>) -> Transition {
+fn transition(seq: u64, row: Row, trace: Option<TraceComparison>) -> Transition {
+    let change = row.change;
     Transition {
         seq,
         at: Time::from_unix_ms(change.at),
@@ -64,6 +60,7 @@ fn transition(seq: u64, change: verdict::Transition, trace: Option<TraceComparis
         page: change.page,
         evidence: evidence(change.evidence),
         trace,
+        place: row.place,
     }
 }
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use api_types::Time;
 use api_types::gate_evidence::Decision;
+use api_types::gates::GateList;
 use api_types::gates::{Gate, GateOverrideRequest};
-use api_types::{GateDetail, GateDetailList, Time};
 use deploy_gate::History;
 use model::MonitorId;
 use model::monitor::GateSpec;
@@ -25,7 +26,7 @@ pub(super) const LONG_HISTORY: usize = 200;
 /// The same number for requests and ticks, which are repeated and need only the present release.
 pub(super) const SHORT_HISTORY: usize = 32;
 
-impl Record for GateDetail {
+impl Record for Gate {
     const NOUN: &'static str = "gate";
     const VALUES: Table<Self> = Table::named("gates", OnCorrupt::Skip);
     const INDEX: Collection = Collection::named("gate-index");
@@ -79,11 +80,7 @@ fn deploy_name(id: u64) -> String {
 
 impl Deploys {
     /// Returns a gate with its current evidence.
-    pub(crate) async fn gate(
-        &self,
-        requester: &Requester,
-        id: u64,
-    ) -> Result<GateDetail, DeployError> {
+    pub(crate) async fn gate(&self, requester: &Requester, id: u64) -> Result<Gate, DeployError> {
         Ok(self.current(self.gates.read_for(requester, id).await?))
     }
 
@@ -93,7 +90,7 @@ impl Deploys {
         requester: &Requester,
         id: u64,
         limit: Duration,
-    ) -> Result<GateDetail, DeployError> {
+    ) -> Result<Gate, DeployError> {
         let stored = self.gates.read_for(requester, id).await?;
         if let Some(running) = self.running_gate(id) {
             if !limit.is_zero() && stored.actor.as_ref() == Some(&requester.actor) {
@@ -114,7 +111,7 @@ impl Deploys {
         requester: &Requester,
         filter: &RecordFilter,
         deploys: &[u64],
-    ) -> Result<GateDetailList, DeployError> {
+    ) -> Result<GateList, DeployError> {
         let (gates, next_after) = if deploys.is_empty() {
             self.gates.list(requester, filter).await?
         } else {
@@ -122,7 +119,7 @@ impl Deploys {
             self.gates.list_under(&names, requester, filter).await?
         };
         let gates = gates.into_iter().map(|gate| self.current(gate)).collect();
-        Ok(GateDetailList { gates, next_after })
+        Ok(GateList { gates, next_after })
     }
 
     /// Adds the index entries by deploy, which releases up to 0.10.0 do not write.
@@ -139,7 +136,7 @@ impl Deploys {
         requester: &Requester,
         monitor: &str,
         key: &str,
-    ) -> Result<Option<GateDetail>, DeployError> {
+    ) -> Result<Option<Gate>, DeployError> {
         requester.require(monitor)?;
         let latest = self
             .gates
@@ -163,7 +160,7 @@ impl Deploys {
         let Some(gate) = self.gate_by_key(requester, monitor, key).await? else {
             return Ok(());
         };
-        let release = |gate: &mut GateDetail| {
+        let release = |gate: &mut Gate| {
             gate.key_released = true;
             if gate.decision == Decision::Pending {
                 let why = "The rollout ended before the gate decided.".to_owned();
@@ -179,10 +176,10 @@ impl Deploys {
         requester: &Requester,
         id: u64,
         request: GateOverrideRequest,
-    ) -> Result<GateDetail, DeployError> {
+    ) -> Result<Gate, DeployError> {
         DeployError::unless_empty(overrides::problems(&request))?;
         let decision = request.decision;
-        let apply = |gate: &mut GateDetail| overrides::apply(gate, &requester.actor, request);
+        let apply = |gate: &mut Gate| overrides::apply(gate, &requester.actor, request);
         let was_promoted = self.gate(requester, id).await?.decision == Decision::Promote;
         let gate = self.amend(requester, id, apply).await?;
 
@@ -202,8 +199,8 @@ impl Deploys {
         &self,
         requester: &Requester,
         id: u64,
-        change: impl FnOnce(&mut GateDetail) + Send,
-    ) -> Result<GateDetail, DeployError> {
+        change: impl FnOnce(&mut Gate) + Send,
+    ) -> Result<Gate, DeployError> {
         let _writing = self.gate_writes.lock().await;
         let running = self.running_gate(id);
         let mut progress = match &running {
@@ -234,8 +231,8 @@ impl Deploys {
     pub(super) async fn save(
         &self,
         mut transaction: Transaction,
-        before: &GateDetail,
-        gate: &mut GateDetail,
+        before: &Gate,
+        gate: &mut Gate,
     ) -> Result<(), StoreError> {
         let decision = gate.decision.known().copied();
         let decision = decision.filter(|decision| before.decision != *decision);
@@ -243,7 +240,7 @@ impl Deploys {
             let history = self.history(&gate.monitor, LONG_HISTORY, &[]).await?;
             gate.last_promoted_version = history.version_to_restore(gate);
             let event = Event::Gate {
-                gate: Box::new(gate.gate.clone()),
+                gate: Box::new(gate.clone().without_findings()),
             };
             transaction = self.notifier.publish(transaction, event);
         }
@@ -282,7 +279,7 @@ impl Deploys {
     }
 
     /// Replaces a stored gate with its latest evidence, if it is running.
-    fn current(&self, stored: GateDetail) -> GateDetail {
+    fn current(&self, stored: Gate) -> Gate {
         let running = self.running_gate(stored.id);
         running.map_or(stored, |running| running.view.borrow().clone())
     }

@@ -283,9 +283,9 @@ fn place_of(index_id: &str) -> Option<Place> {
 
 #[cfg(test)]
 mod tests {
+    use api_types::Time;
     use api_types::deploys::Deploy;
     use api_types::gates::Gate;
-    use api_types::{GateDetail, Time};
     use store::MemoryStore;
 
     use super::*;
@@ -293,13 +293,13 @@ mod tests {
     #[tokio::test]
     async fn gates_of_an_older_release_are_indexed_by_deploy() {
         let store = DynStore::new(MemoryStore::new(0));
-        let records: Records<GateDetail> = Records::new(store.clone());
+        let records: Records<Gate> = Records::new(store.clone());
         // An older release stores the deploy in the gate, but not in the index.
         let store_gate = async |transaction, id, deploy| {
-            let mut gate = GateDetail::from(Gate::new(id, "docs", Time::from_unix_ms(id)));
+            let mut gate = Gate::new(id, "docs", Time::from_unix_ms(id));
             let transaction = Records::put_index(transaction, &gate);
             gate.deploy = deploy;
-            let transaction = GateDetail::VALUES.put(transaction, id.to_string(), &gate);
+            let transaction = Gate::VALUES.put(transaction, id.to_string(), &gate);
             store.commit(transaction.unwrap()).await.map(drop).unwrap();
         };
         let count_after_indexing = async |running| {

@@ -1,7 +1,7 @@
 //! Finds the gate that answers a repeated request.
 
-use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
 use api_types::gates::GateRequest;
 use deploy_gate::{Present, Repeat, gate_key};
 use model::verdict::Verdict;
@@ -19,7 +19,7 @@ impl Deploys {
         &self,
         requester: &Requester,
         request: &GateRequest,
-    ) -> Result<Option<GateDetail>, DeployError> {
+    ) -> Result<Option<Gate>, DeployError> {
         let name = request.monitor.as_str();
         let Some(gate) = self
             .gate_by_key(requester, name, &gate_key(request))
@@ -55,8 +55,8 @@ impl Deploys {
         &self,
         requester: &Requester,
         monitor: &MonitorId,
-        gate: GateDetail,
-    ) -> Result<GateDetail, DeployError> {
+        gate: Gate,
+    ) -> Result<Gate, DeployError> {
         if gate.decision != Decision::Promote
             || !self.present(monitor, &gate).await.contradicts(&gate)
         {
@@ -73,7 +73,7 @@ impl Deploys {
             .0)
     }
 
-    pub(super) fn note_reported(&self, requester: &Requester, gate: &GateDetail) {
+    pub(super) fn note_reported(&self, requester: &Requester, gate: &Gate) {
         if gate.decision == Decision::Rollback && gate.actor.as_ref() == Some(&requester.actor) {
             let mut reported = self.reported.lock();
             reported.insert(gate.id, now_ms());
@@ -83,7 +83,7 @@ impl Deploys {
         }
     }
 
-    async fn present(&self, monitor: &MonitorId, gate: &GateDetail) -> Present {
+    async fn present(&self, monitor: &MonitorId, gate: &Gate) -> Present {
         let row = self.status.summaries().get(monitor.as_str());
         let mut present = Present {
             is_failing: row.is_some_and(|it| it.summary.verdict == Verdict::Outage),
@@ -115,7 +115,7 @@ impl Deploys {
     }
 }
 
-fn withheld(mut gate: GateDetail) -> GateDetail {
+fn withheld(mut gate: Gate) -> Gate {
     (gate.decision, gate.decided_at) = (Decision::Pending.into(), None);
     "The gate promoted, but probes now fail. It is armed, and rolls back if that lasts."
         .clone_into(&mut gate.why);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use api_types::GateDetail;
+use api_types::gates::Gate;
 use deploy_gate::Watch;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -74,7 +74,7 @@ pub(super) struct RunningGate {
     requested_interval: Duration,
     pub(super) progress: Mutex<Progress>,
     /// The gate as clients see it: the latest evidence, with the stored decision.
-    pub(super) view: watch::Sender<GateDetail>,
+    pub(super) view: watch::Sender<Gate>,
     /// Whether the caller that started the gate has waited for its decision.
     pub(super) blocks_caller: AtomicBool,
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::GateDetail;
 use api_types::gates::{Gate, GateRequest};
 use assessment::excluded_agents;
 use deploy_gate::{History, NotRunning, Watch};
@@ -37,7 +36,7 @@ impl Deploys {
         requester: &Requester,
         request: GateRequest,
         rollout: RolloutWait,
-    ) -> Result<(GateDetail, Written), DeployError> {
+    ) -> Result<(Gate, Written), DeployError> {
         let monitor = &request.monitor;
         requester.require(monitor.as_str())?;
         DeployError::unless_empty(check_texts(&[
@@ -74,7 +73,7 @@ impl Deploys {
         deployed_ms: u64,
         history: &History,
         rollout: RolloutWait,
-    ) -> Result<GateDetail, DeployError> {
+    ) -> Result<Gate, DeployError> {
         let monitor = &request.monitor;
         self.reschedule(monitor, Some(rules.effective_interval()))
             .await?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api_types::Time;
 use api_types::failures::IncidentDetail;
 use api_types::incidents::Incident;
-use assessment::{incident_place, sides, uplink_agent};
+use assessment::{sides, uplink_agent};
 use incident::Topic;
 use model::verdict::Verdict;
 use store::{Store as _, StoreError, Transaction};
@@ -29,7 +29,6 @@ impl Incidents {
     ) -> Result<IncidentDetail, StoreError> {
         let mut detail = IncidentDetail::from(incident);
         let incident = &detail.incident;
-        detail.place = incident_place(incident);
         if let Some(evidence) = &incident.evidence
             && let Some(member) = incident
                 .members

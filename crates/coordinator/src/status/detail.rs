@@ -76,10 +76,9 @@ pub(crate) struct MonitorDetail {
     pub(crate) independent_assigned: u32,
     pub(crate) quorum: u32,
     pub(crate) regions: Vec<RegionStatus>,
-    /// By region.
-    pub(crate) phases: BTreeMap<String, RegionPhases>,
-    /// By region.
-    pub(crate) p90_ms: BTreeMap<String, f64>,
+    /// By region. Replicas of 0.10.0 send and expect this and `p90_ms` beside `regions`.
+    phases: BTreeMap<String, RegionPhases>,
+    p90_ms: BTreeMap<String, f64>,
     /// Empty in a brief detail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) tool_latency: Vec<ToolLatency>,
@@ -116,6 +115,17 @@ pub(crate) struct LatestProbe {
 }
 
 impl MonitorDetail {
+    /// Removes the regions, and returns them with all their percentiles.
+    pub(crate) fn take_regions(&mut self) -> Vec<RegionStatus> {
+        for region in &mut self.regions {
+            region.phases = self.phases.remove(&region.region).unwrap_or_default();
+            if let Some(latency) = &mut region.latency {
+                latency.p90_ms = self.p90_ms.remove(&region.region);
+            }
+        }
+        std::mem::take(&mut self.regions)
+    }
+
     /// Reads a monitor that this process evaluates. Returns `None` if there is no such monitor.
     pub(crate) fn read(
         states: &MonitorStates,
@@ -273,6 +283,7 @@ fn region(view: RegionView) -> RegionStatus {
         since: view.since.map(Time::from_unix_ms),
         last_probe_at: view.last_probe_at.map(Time),
         latency: view.percentiles.map(latency),
+        phases: RegionPhases::default(),
         certificate_ends_at: view.certificate_expires_at.map(Time),
         agents: view
             .last_probes
@@ -330,6 +341,7 @@ fn p90_ms(view: &RegionView) -> Option<(String, f64)> {
 fn latency(percentiles: Percentiles) -> Latency {
     Latency {
         p50_ms: millis(percentiles.p50_us),
+        p90_ms: None,
         p95_ms: millis(percentiles.p95_us),
         p99_ms: millis(percentiles.p99_us),
         samples: percentiles.samples,

@@ -1,12 +1,11 @@
 //! The pages of deploys and gates, and the form that overrides a gate.
 
-use api_types::GateDetail;
 use api_types::deploys::{Deploy, DeployDetail, DeployList};
 use api_types::gates::{Gate, GateList};
 use api_types::incidents::IncidentList;
 use axum::Extension;
 use axum::extract::Path;
-use pages::{DeployPage, DeployView, DeploysPage, GateView};
+use pages::{DeployPage, DeploysPage, GatePage};
 use serde_json::json;
 
 use super::client::{encode, with_query};
@@ -73,14 +72,11 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<Stri
     let frame = visit.frame(&url).await?;
     let incidents = incidents.map(|list| list.incidents).unwrap_or_default();
     let marks = visit.state().features.incidents.false_alarms().await?;
-    let page = DeployPage {
+    visit.render(&DeployPage {
         frame,
         detail: &detail,
         gates: &gates,
         incidents: &incidents,
-    };
-    visit.render(&DeployView {
-        page,
         false_alarms: &marks.among(&incidents),
     })
 }
@@ -90,14 +86,10 @@ pub(super) async fn show_gate(Extension(visit): Extension<Visit>, Path(id): Path
 }
 
 async fn gate_page(visit: Visit, id: &str) -> Page {
-    let gate: GateDetail = visit.api.get(&format!("/gates/{}", encode(id))).await?;
+    let gate: Gate = visit.api.get(&format!("/gates/{}", encode(id))).await?;
     let url = format!("/ui/gates/{}", gate.id);
     let frame = visit.frame(&url).await?;
-    visit.render(&GateView {
-        frame,
-        gate: &gate,
-        findings: &gate.findings,
-    })
+    visit.render(&GatePage { frame, gate: &gate })
 }
 
 pub(super) async fn override_gate(

@@ -15,9 +15,7 @@ use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
 use notify::next_step;
-use pages::{
-    IncidentFilters, IncidentPage, IncidentView, IncidentsPage, IncidentsView, Surroundings,
-};
+use pages::{IncidentFilters, IncidentPage, IncidentsPage, Surroundings};
 use serde_json::{Value, json};
 
 use super::client::{decode, encode, with_query};
@@ -68,15 +66,12 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         .closings(&list.incidents)
         .await?;
     let next = list.next_after.map(|id| id.to_string());
-    let page = IncidentsPage {
+    visit.render(&IncidentsPage {
         frame,
         incidents: &list.incidents,
         state,
         monitor,
         next: next.as_deref(),
-    };
-    visit.render(&IncidentsView {
-        page,
         false_alarms: &false_alarms,
         closings: &closings,
         filters,
@@ -118,16 +113,13 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
     let around = charts::around(&visit, &incident).await;
     let url = format!("/ui/incidents/{}", incident.id);
     let frame = visit.frame(&url).await?;
-    let page = IncidentPage {
+    visit.render(&IncidentPage {
         frame,
         incident: &incident,
         deliveries: &deliveries,
         status: status.as_ref(),
         trace: detail.trace.as_ref(),
         deploy: None,
-    };
-    visit.render(&IncidentView {
-        page,
         contract: contract.as_ref(),
         tool_lists: &tool_lists::load(&visit, contract.as_ref()).await,
         failures: &detail.failures,
@@ -135,7 +127,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         ignorable: &ignorable,
         ended_logins: &ended_logins(&visit, &incident, &detail.facts),
         gitops: &detail.gitops,
-        false_alarm: detail.false_alarm.as_ref(),
+        false_alarm: incident.false_alarm.as_ref(),
         hidden_deliveries: detail.hidden_deliveries,
         closes_at: detail.closes_at,
         public_acknowledgement: visit

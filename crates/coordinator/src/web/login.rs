@@ -9,7 +9,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, header};
-use pages::{LoginPage, LoginView, Template as _};
+use pages::{LoginPage, Template as _};
 use url::{Position, Url};
 
 use super::client::with_query;
@@ -40,6 +40,7 @@ pub(super) async fn show(State(web): State<Arc<Web>>, head: Parts) -> Result<Res
             next: &next,
             error: None,
             token: Some(token).filter(|token| !token.is_empty()),
+            sso_url: None,
         };
         return Ok(render(&web.state, page, false)?.into_response());
     }
@@ -196,7 +197,7 @@ fn render(
         None => None,
     };
     let sso_url = sso_url.as_deref();
-    LoginView { page, sso_url }
+    LoginPage { sso_url, ..page }
         .render()
         .map(Html)
         .map_err(Failure::internal)
@@ -208,6 +209,7 @@ pub(super) fn retry(state: &AppState, next: &str, failure: &Failure) -> Result<R
         next: &safe_next(next),
         error: Some(&failure.message()),
         token: None,
+        sso_url: None,
     };
     let html = render(state, page, failure.status == StatusCode::FORBIDDEN)?;
     let delay = failure.retry_after.clone();

@@ -6,7 +6,7 @@ use api_types::peers::PeerMatrix;
 use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
-use pages::{MeshPage, MeshView};
+use pages::MeshPage;
 use serde_json::json;
 use store::StoreError;
 use verdict::Panel;
@@ -42,16 +42,13 @@ async fn page(visit: Visit) -> Page {
     }
     let independent = independent(visit.state(), agents).await?;
     let frame = visit.frame("/ui/mesh").await?;
-    let page = MeshPage {
+    visit.render(&MeshPage {
         frame,
         agents,
         independent: Some(independent),
         peers: &peers,
         channels: dead.as_ref().map(|list| list.channels.as_slice()),
         dead_letters: dead.as_ref().map_or(&[], |list| &list.deliveries),
-    };
-    visit.render(&MeshView {
-        page,
         detail: Some(&detail),
         unused_channels: &super::setup::coverage::unused_channels(&visit),
         version: Some(&crate::control::upgrades::version()),

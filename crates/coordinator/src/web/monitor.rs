@@ -9,13 +9,12 @@ use api_types::probes::{MonitorProbe, RegionalProbe};
 use api_types::recipients::Recipients;
 use api_types::routes::Routes;
 use api_types::slos::{SloStatus, SloStatusList};
+use api_types::status::Status;
 use api_types::transitions::TransitionList;
-use api_types::{Lenient, ReviewedContract, StatusDetail, Time};
+use api_types::{Lenient, ReviewedContract, Time};
 use axum::Extension;
 use axum::extract::Path;
-use pages::{
-    MonitorPage, MonitorView, Notice, Percentile, Period, Phases, ProbePage, Range, Tab, Uptime,
-};
+use pages::{MonitorPage, Notice, Percentile, Period, Phases, ProbePage, Tab, Uptime};
 use serde_json::{Map, Value, json};
 
 use super::client::{decode, encode};
@@ -42,7 +41,7 @@ const PARAMETERS: [&str; 10] = [
 ];
 /// The charts of a new monitor have at least this many steps.
 const MIN_STEPS: u64 = 5;
-const MONTH_MS: u64 = Range::Month.seconds() * 1000;
+const MONTH_MS: u64 = 30 * 86_400_000;
 /// With less, a figure would not be that of a month.
 const MIN_OBSERVED_PERCENT: f64 = 90.0;
 
@@ -53,7 +52,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<St
 async fn page(visit: Visit, name: &str) -> Page {
     let (api, path) = (&visit.api, format!("/monitors/{}", encode(name)));
     let monitor: Monitor = api.get(&path).await?;
-    let status: StatusDetail = api.get(&format!("{path}/status")).await?;
+    let status: Status = api.get(&format!("{path}/status")).await?;
     let period = period(&visit).await?;
     let tab = Tab::select(|name| visit.query.get(name)).map_err(Failure::bad_request)?;
     let percentile =
@@ -76,35 +75,30 @@ async fn page(visit: Visit, name: &str) -> Page {
     let recipients: Recipients = api.get(&format!("{path}/recipients")).await?;
     let url = visit.url(&format!("/ui{path}"), &PARAMETERS);
     let frame = visit.frame(&url).await?;
-    let page = MonitorPage {
-        frame,
-        monitor: &monitor,
-        status: &status,
-        range: Range::default(),
-        history: trimmed.as_ref().unwrap_or(&charts.history),
-        histograms: &charts.histograms,
-        transitions: &transitions.transitions,
-        contract: contract.as_ref(),
-        tools: contract.as_ref().and_then(|own| tool_lists.pinned(own)),
-        incidents: &incidents.incidents,
-        deploys: &deploys.deploys,
-        slos: &slos,
-    };
     let maintenance: MaintenanceList = api.get(&format!("/maintenance?monitor={id}")).await?;
     let routes = routes(&visit, &path, tab).await;
     let features = &visit.state().features;
     let closings = features.incidents.closings(&incidents.incidents).await?;
     visit.render_results(
         id.as_str(),
-        &MonitorView {
+        &MonitorPage {
+            frame,
+            monitor: &monitor,
+            status: &status,
+            history: trimmed.as_ref().unwrap_or(&charts.history),
+            histograms: &charts.histograms,
+            transitions: &transitions.transitions,
+            contract: contract.as_ref(),
+            tools: contract.as_ref().and_then(|own| tool_lists.pinned(own)),
+            incidents: &incidents.incidents,
+            deploys: &deploys.deploys,
+            slos: &slos,
             closings: &closings,
             routes: routes.as_ref(),
             maintenance: &maintenance.periods,
-            detail: &status,
             uptime: uptime(&visit, id, period).await,
             tool_lists: &tool_lists,
             percentile,
-            page,
             reviews: &reviews,
             tab: Some(tab),
             period,

@@ -10,7 +10,7 @@ use api_types::{SilentAgents, Time};
 use axum::Extension;
 use model::verdict::Verdict;
 use pages::overview::{Entry, Query, Selection};
-use pages::{OverviewRow, OverviewView, Sort};
+use pages::{OverviewPage, OverviewRow, Sort};
 
 use super::cache::Cache;
 use super::visit::{Page, Visit, offset};
@@ -87,7 +87,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
     let frame = visit.frame(&url).await?;
     let done = super::setup::checklist(&visit).await?;
     let uncovered = super::setup::coverage::warning(&visit).await?;
-    visit.render(&OverviewView {
+    visit.render(&OverviewPage {
         frame,
         query: &query,
         selection: &selection,

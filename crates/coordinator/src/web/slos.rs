@@ -3,7 +3,7 @@
 use api_types::slos::{CheckedSlo, CheckedSloList};
 use axum::Extension;
 use axum::extract::Path;
-use pages::{SloPage, SloView, SlosPage};
+use pages::{SloPage, SlosPage};
 
 use super::client::{encode, with_query};
 use super::visit::{Page, Visit};
@@ -33,8 +33,11 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<St
     let (login_only, slo) = (&checked.login_only.clone(), checked.into_current());
     let url = visit.url(&format!("/ui/slos/{}", encode(&name)), &["month"]);
     let frame = visit.frame(&url).await?;
-    let page = SloPage { frame, slo: &slo };
-    visit.render(&SloView { page, login_only })
+    visit.render(&SloPage {
+        frame,
+        slo: &slo,
+        login_only,
+    })
 }
 
 pub(super) async fn report(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {

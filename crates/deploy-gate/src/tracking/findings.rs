@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::{GateBaseline, GateDetail, GateFindings, GateLatency, GateVersion};
+use api_types::gates::Gate;
+use api_types::{GateBaseline, GateFindings, GateLatency, GateVersion};
 use assessment::names;
 use model::CheckId;
 use serde::{Deserialize, Serialize};
@@ -120,7 +121,7 @@ pub(super) fn is_version_of(version: &str, name: &str) -> bool {
 }
 
 /// Returns the sentences that follow the reason for a gate's decision.
-pub(super) fn describe(gate: &GateDetail) -> Vec<String> {
+pub(super) fn describe(gate: &Gate) -> Vec<String> {
     let (findings, version) = (&gate.findings, gate.version.as_deref());
     let degraded = (findings.degraded > 0).then(|| {
         let checks = Vec::from_iter(

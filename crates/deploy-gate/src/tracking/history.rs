@@ -1,6 +1,5 @@
 //! Tells which release a monitor runs, from its deploy markers and gates.
 
-use api_types::GateDetail;
 use api_types::deploys::{Deploy, DeployKind, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::Gate;
@@ -21,7 +20,7 @@ pub struct History {
     /// The markers, in their current state.
     pub deploys: Vec<Deploy>,
     /// The gates, with their current decisions.
-    pub gates: Vec<GateDetail>,
+    pub gates: Vec<Gate>,
 }
 
 impl History {
@@ -85,7 +84,7 @@ impl History {
     }
 
     /// Returns a later gate that has no marker and names another version, which shows a release too.
-    pub(super) fn unmarked_successor(&self, marker: &Deploy) -> Option<&GateDetail> {
+    pub(super) fn unmarked_successor(&self, marker: &Deploy) -> Option<&Gate> {
         self.gates.iter().find(|gate| {
             let version = gate.version.as_deref();
             gate.deploy.is_none()

@@ -1,9 +1,9 @@
 //! Decides whether a request for a marker or a gate repeats an earlier one, and what a new gate judges.
 
+use api_types::Time;
 use api_types::deploys::{Deploy, DeployKind, DeployRequest, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
-use api_types::{GateDetail, Time};
 
 use super::history::{History, differ, is_named, is_release, version_of};
 use super::unix_ms;
@@ -214,7 +214,7 @@ impl History {
             .expect_version
             .as_ref()
             .filter(|it| !is_named(marker, it));
-        let was_other = |gate: &GateDetail| {
+        let was_other = |gate: &Gate| {
             gate.deploy == Some(marker.id)
                 && gate.decided_at.is_some()
                 && gate.expect_version.as_ref() != expected

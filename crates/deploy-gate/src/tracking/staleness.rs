@@ -125,7 +125,7 @@ mod tests {
             },
         );
         assert_eq!(history.repeat(&gate, present, 1), Repeat::New);
-        history.gates.push(next.into());
+        history.gates.push(next);
         assert_eq!(history.repeat(&gate, present, 1), Repeat::Blocked(2));
         gate.armed_until = Some(at);
         assert_eq!(history.repeat(&gate, present, 1), Repeat::Withheld);

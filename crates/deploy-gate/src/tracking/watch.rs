@@ -12,7 +12,6 @@ mod uploads;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
 use model::monitor::GateSpec;
 use model::{WidgetReport, WidgetState};
@@ -36,7 +35,7 @@ const MAX_TICK_GAP: Ms = 15_000;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Watch {
     /// The gate as the API shows it.
-    pub gate: GateDetail,
+    pub gate: api_types::gates::Gate,
     /// The statistics. The caller passes the results of conditions to them.
     pub core: Gate,
     /// When the deploy happened, or else when the gate started.
@@ -113,7 +112,7 @@ impl Watch {
         let started = unix_ms(gate.started_at);
         let mut watch = Self {
             core: Gate::new(rules, gate.expect_version.clone(), started),
-            gate: gate.into(),
+            gate,
             deployed_ms,
             baseline: None,
             was_compatible: false,

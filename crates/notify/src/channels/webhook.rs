@@ -2,8 +2,8 @@
 
 mod continuations;
 
-use api_types::{Time, set_incident_place};
-use assessment::incident_place;
+use api_types::Time;
+use assessment::add_place;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -106,8 +106,9 @@ pub(crate) fn body(notification: &Notification, context: &Context, state: &Chann
     };
     let data = match event {
         Event::Incident { change, incident } => {
-            let mut data = json!(incident);
-            set_incident_place(&mut data, incident_place(incident).as_deref());
+            let mut placed = incident.clone();
+            add_place(&mut placed);
+            let mut data = json!(placed);
             if !context.failures.is_empty() {
                 data["failures"] = json!(context.failures);
             }

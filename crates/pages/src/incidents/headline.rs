@@ -7,7 +7,7 @@ use api_types::incidents::{Incident, IncidentKind, WitnessState};
 use api_types::member_facts::MemberFacts;
 use api_types::{Time, course, recovered_at};
 
-use super::{IncidentPage, IncidentView};
+use super::IncidentPage;
 use crate::wording::ShownError;
 
 pub(super) fn error(failure: &IncidentFailure) -> ShownError {
@@ -72,7 +72,7 @@ impl IncidentPage<'_> {
     }
 }
 
-impl IncidentView<'_> {
+impl IncidentPage<'_> {
     /// Returns whether the problem is a rollout that has missed some regions.
     pub(super) fn is_about_rollout(&self) -> bool {
         MemberFacts::of_lead(self.incident, self.facts)

@@ -48,7 +48,7 @@ impl IncidentFilters<'_> {
 /// `GET /ui/incidents?state=open|resolved&monitor=NAME&after=ID`. `open` includes acknowledged
 /// incidents.
 #[derive(Debug, Clone, Copy, Template)]
-#[template(ext = "html", source = "{{ crate::released::incidents(self)|safe }}")]
+#[template(path = "incidents.html")]
 pub struct IncidentsPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
@@ -60,14 +60,6 @@ pub struct IncidentsPage<'a> {
     pub monitor: &'a str,
     /// The value of `after` for the next page.
     pub next: Option<&'a str>,
-}
-
-/// An [`IncidentsPage`] that marks false alarms.
-#[derive(Debug, Clone, Copy, Template)]
-#[template(path = "incidents.html")]
-pub struct IncidentsView<'a> {
-    /// The rest of the page.
-    pub page: IncidentsPage<'a>,
     /// The IDs of the incidents that are false alarms.
     pub false_alarms: &'a [u64],
     /// When each recovering incident resolves, by its ID.
@@ -76,15 +68,7 @@ pub struct IncidentsView<'a> {
     pub filters: IncidentFilters<'a>,
 }
 
-impl<'a> std::ops::Deref for IncidentsView<'a> {
-    type Target = IncidentsPage<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.page
-    }
-}
-
-impl IncidentsView<'_> {
+impl IncidentsPage<'_> {
     fn recovery(&self, incident: &Incident) -> Option<Recovery> {
         Recovery::of(
             incident,

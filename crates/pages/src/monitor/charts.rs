@@ -4,13 +4,13 @@ use std::borrow::Cow;
 
 use api_types::ended_at;
 
-use super::{MonitorPage, MonitorView};
+use super::MonitorPage;
 use crate::charts::{Chart, RegionHistory, RoundTripHistory};
 use crate::deploys::Named as _;
 use crate::format::Text as _;
 use crate::state::Stateful as _;
 
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     /// Returns the lines of the latency chart. A page without the regions' history has one for all.
     pub(super) fn charted_regions(&self) -> Cow<'_, [RegionHistory]> {
         if !self.regions.is_empty() || self.histograms.is_empty() {
@@ -49,7 +49,7 @@ impl MonitorView<'_> {
                 .iter()
                 .any(|vote| vote.agent == *agent)
                 || self
-                    .detail
+                    .status
                     .network_findings
                     .iter()
                     .any(|finding| finding.agents.contains(agent))

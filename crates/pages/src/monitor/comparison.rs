@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api_types::{ByPhase, REGION_PHASES};
 
 use super::phases::TITLES;
-use super::{MonitorView, StoredProbe};
+use super::{MonitorPage, StoredProbe};
 use crate::format::{MISSING, Number as _};
 use crate::probe::Segment;
 use crate::state::{State, Tone};
@@ -87,7 +87,7 @@ pub(super) fn scale_ms(rows: &[Row<'_>]) -> f64 {
     })
 }
 
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     pub(super) fn usual_probe(&self, probe: &StoredProbe) -> Option<UsualProbe> {
         let usual = &self.region_phases?.history.usual;
         usual.get(&probe.record.agent).copied()

@@ -3,7 +3,7 @@
 use api_types::slos::SloStatus;
 use api_types::{Time, observed_words};
 
-use super::{MonitorPage, MonitorView};
+use super::MonitorPage;
 use crate::charts::Histogram;
 use crate::format::{Moment as _, Number as _};
 use crate::slos::has_too_few_probes;
@@ -20,7 +20,7 @@ pub struct Uptime {
     pub month_percent: Option<f64>,
 }
 
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     /// Returns the uptime in the page's period, and the line below it.
     pub(super) fn uptime_figure(&self) -> Option<(String, String)> {
         let uptime = self.uptime?;

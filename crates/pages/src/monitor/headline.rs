@@ -8,7 +8,7 @@ use api_types::{FailingShare, FieldError, Lenient};
 use model::verdict::Flag;
 use model::{Outcome, Reason, Step, failure};
 
-use super::{MonitorView, Tab};
+use super::{MonitorPage, Tab};
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::incidents::{Recovery, open_problems};
 use crate::state::{Stateful as _, Tone};
@@ -40,15 +40,15 @@ fn describe_share(share: &FailingShare) -> ShownError {
     ShownError::new(&format!("{phrase} in {failures} of {probes} probes"), "")
 }
 
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     /// Returns the problem that explains the verdict, and the other problems that agents see now.
     pub(super) fn faults(&self) -> (Option<ShownError>, Vec<ShownError>) {
         let mut faults = self.errors();
-        if !self.detail.is_ignored {
+        if !self.status.is_ignored {
             faults.extend(self.slowdown().map(|error| (Symptom::Slow, error)));
         }
 
-        let is_faulty = self.detail.tone() <= Tone::Degraded && !self.detail.is_recovering;
+        let is_faulty = self.status.tone() <= Tone::Degraded && !self.status.is_recovering;
         let lead = if is_faulty {
             self.take_cause(&mut faults)
         } else {
@@ -59,7 +59,7 @@ impl MonitorView<'_> {
 
     /// Returns what the verdict is about. The latest probes can also have unrelated problems.
     fn take_cause(&self, faults: &mut Vec<(Symptom, ShownError)>) -> Option<ShownError> {
-        if let Some(share) = &self.detail.failing_share {
+        if let Some(share) = &self.status.failing_share {
             return Some(describe_share(share));
         }
         if self.status.scope.as_deref() == Some("contract") {
@@ -73,7 +73,7 @@ impl MonitorView<'_> {
         };
         let mut position = faults.iter().position(|(own, _)| Some(*own) == symptom);
         // The error of an outage can change while its verdict stays.
-        if position.is_none() && self.detail.tone() == Tone::Down {
+        if position.is_none() && self.status.tone() == Tone::Down {
             position = faults.iter().position(|(own, _)| *own != Symptom::Slow);
         }
 
@@ -83,17 +83,17 @@ impl MonitorView<'_> {
 
     /// Returns the title of the network finding that the verdict is about.
     fn network_fault(&self) -> Option<ShownError> {
-        let place = self.detail.place.as_ref()?;
-        let mut findings = self.detail.network_findings.iter();
+        let place = self.status.place.as_ref()?;
+        let mut findings = self.status.network_findings.iter();
         let finding = findings.find(|finding| !finding.ignored && finding.place == *place)?;
         Some(ShownError::new(&finding.title(), ""))
     }
 
     /// Returns the figures of the slowest region.
     fn slowdown(&self) -> Option<ShownError> {
-        let (region, slow) = self.detail.slowest_region()?;
+        let (region, slow) = self.status.slowest_region()?;
         let figures = format!("{}, usually {}", slow.current_ms.ms(), slow.usual_ms.ms());
-        let places = match self.detail.slow_regions.len() - 1 {
+        let places = match self.status.slow_regions.len() - 1 {
             0 => region.to_owned(),
             1 => format!("{region} and 1 more region"),
             others => format!("{region} and {others} more regions"),
@@ -134,11 +134,11 @@ impl MonitorView<'_> {
                 }
 
                 let failed = self
-                    .detail
+                    .status
                     .failed_probes
                     .get(&probe.agent)
                     .and_then(Lenient::known);
-                let finding = self.detail.failed_checks.get(&probe.agent);
+                let finding = self.status.failed_checks.get(&probe.agent);
                 let words = finding.unwrap_or(detail);
                 let mut error =
                     failed.map_or_else(|| ShownError::new("", words), ShownError::of_probe);
@@ -172,7 +172,7 @@ impl MonitorView<'_> {
 
     pub(super) fn has_failing_call(&self) -> bool {
         let mut failed = self
-            .detail
+            .status
             .failed_probes
             .values()
             .filter_map(Lenient::known);
@@ -182,10 +182,10 @@ impl MonitorView<'_> {
     /// Returns the verdict with its duration and place.
     pub(super) fn verdict_line(&self) -> String {
         let (state, age) = (
-            self.status.shown(),
+            crate::state::of_verdict(self.status),
             self.status.since.until(&self.frame.now),
         );
-        let place = crate::paths::place(self.detail).map(|place| format!(", from {place}"));
+        let place = crate::paths::place(self.status).map(|place| format!(", from {place}"));
         let place = place.unwrap_or_default();
 
         if state.tone == Tone::Down {
@@ -197,12 +197,12 @@ impl MonitorView<'_> {
 
     /// Returns the verdict's explanation without the error, if agents still report that error.
     pub(super) fn why(&self) -> &str {
-        let brief = self.detail.why_without_error.as_ref();
+        let brief = self.status.why_without_error.as_ref();
         brief.unwrap_or(&self.status.why)
     }
 
     pub(super) fn open_problems(&self) -> Vec<(&Incident, &IncidentMember)> {
-        open_problems(self.incidents, self.detail).collect()
+        open_problems(self.incidents, self.status).collect()
     }
 
     pub(super) fn recovery(&self, incident: &Incident) -> Option<Recovery> {

@@ -103,7 +103,7 @@ impl<'a> Phases<'a> {
     }
 }
 
-impl super::MonitorView<'_> {
+impl super::MonitorPage<'_> {
     /// Returns the mean time in each phase, and the start of the data if that is within the period.
     /// Single probes are preferred, because rollups do not separate the network from the server.
     pub(super) fn mean_phases(&self) -> (Vec<PhaseShare>, Option<Time>) {
@@ -111,8 +111,8 @@ impl super::MonitorView<'_> {
             && let Some(shares) = timed.shares()
         {
             let since = timed.history.since;
-            return (shares, (since > self.page.history.from).then_some(since));
+            return (shares, (since > self.history.from).then_some(since));
         }
-        (self.page.phases(), None)
+        (self.phases(), None)
     }
 }

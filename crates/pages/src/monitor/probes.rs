@@ -6,7 +6,7 @@ use api_types::evidence::{EvidenceRecord, PhaseTiming};
 use api_types::{ByPhase, Time};
 use model::{Outcome, failure, phrase};
 
-use super::{MonitorView, PHASES, phase_group};
+use super::{MonitorPage, PHASES, phase_group};
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::probe::Segment;
 use crate::state::{State, Stateful as _, Tone};
@@ -203,7 +203,7 @@ fn strip(
     rows
 }
 
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     pub(super) fn strip(&self) -> Vec<StripRow<'_>> {
         let probes = self.probes.unwrap_or_default();
         let is_slow = |probe: &StoredProbe| self.is_slow(probe);

@@ -2,7 +2,7 @@
 
 use api_types::REGION_PHASES;
 
-use super::MonitorView;
+use super::MonitorPage;
 use crate::charts::Percentile;
 
 /// A part of a monitor's page that has its own URL.
@@ -54,7 +54,7 @@ impl Tab {
     }
 }
 
-impl MonitorView<'_> {
+impl MonitorPage<'_> {
     pub(super) fn shows(&self, tab: Tab) -> bool {
         self.tab.is_none_or(|selected| selected == tab)
     }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::view::OverviewView;
+use super::view::OverviewPage;
 
 /// The pointers of the warnings about canaries and about too few independent agents.
 const POINTERS: [&str; 2] = ["/accept_weak", "/policy/quorum"];
 /// Maximum number of monitors that a piece of advice names.
 const MAX_NAMED: usize = 3;
 
-impl OverviewView<'_> {
+impl OverviewPage<'_> {
     /// Returns each distinct warning about the agents, and the monitors on this page that have it.
     pub(super) fn advice(&self) -> Vec<(String, String)> {
         let mut monitors = BTreeMap::<&String, Vec<&str>>::new();

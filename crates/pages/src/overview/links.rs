@@ -1,10 +1,10 @@
 //! Links that change one parameter of the overview and keep the others.
 
-use super::view::OverviewView;
+use super::view::OverviewPage;
 use super::{PAGE_SIZE, Selection};
 use crate::format::encode;
 
-impl OverviewView<'_> {
+impl OverviewPage<'_> {
     /// Returns `path` with the filters and the order, after setting the parameter `changed`.
     fn url(&self, path: &str, changed: &str, value: &str) -> String {
         let current = [

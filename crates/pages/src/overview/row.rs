@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use api_types::Time;
 use api_types::history::History;
 use api_types::status::RegionStatus;
+use api_types::status::Status;
 use api_types::statuses::OnlyChecks;
-use api_types::{StatusDetail, Time};
 
 use super::Query;
 use crate::charts::Days;
@@ -16,14 +17,15 @@ use crate::state::{State, Tone};
 #[derive(Debug, Clone)]
 pub struct OverviewRow {
     /// Its status.
-    pub status: StatusDetail,
+    pub status: Status,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// The name that people see.
     pub display_name: Option<String>,
     /// The mark of a monitor that only lists tools or checks the login.
     pub only_checks: Option<OnlyChecks>,
-    /// Its history, as [`Row::days`](super::Row::days) describes.
+    /// Its last 30 days with a step of one day. Only `uptime` is read from the points and the total.
+    /// For a new monitor, the points can be its last 30 minutes with a step of one minute.
     pub days: Option<History>,
 }
 

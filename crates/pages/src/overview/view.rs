@@ -48,7 +48,7 @@ const STEPS: [(&str, &str, &str); 5] = [
 /// `GET /ui`, with the parameters of [`Query`].
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "overview.html")]
-pub struct OverviewView<'a> {
+pub struct OverviewPage<'a> {
     /// The session.
     pub frame: Frame<'a>,
     /// The request's parameters.
@@ -72,7 +72,7 @@ pub struct OverviewView<'a> {
     pub uncovered: Option<&'a str>,
 }
 
-impl OverviewView<'_> {
+impl OverviewPage<'_> {
     fn has_new_row(&self) -> bool {
         self.rows.iter().any(|row| row.is_new())
     }

@@ -9,7 +9,7 @@ use model::trace::{Hop, Trace};
 use super::{Path, Paths, hop_text};
 use crate::Frame;
 use crate::format::{Number as _, Text as _};
-use crate::state::{Stateful as _, Tone};
+use crate::state::Tone;
 
 /// How long a trace is shown for a monitor without a fault, in milliseconds.
 const MAX_HEALTHY_AGE_MS: i64 = 3_600_000;
@@ -26,7 +26,7 @@ fn known(timed: Option<&TimedTrace>) -> Option<(Time, &Trace)> {
 
 /// Returns the start of the oldest present fault. Without a fault, returns a recent time.
 fn present_since(status: &Status, findings: &[NetworkFinding], now: Time) -> Time {
-    let verdict = is_fault(status.tone()).then_some(status.since);
+    let verdict = is_fault(crate::state::of_verdict(status).tone).then_some(status.since);
     let starts = findings.iter().map(|finding| finding.since).chain(verdict);
     let recent = u64::try_from(now.0.as_millisecond() - MAX_HEALTHY_AGE_MS).unwrap_or(0);
     starts
@@ -41,7 +41,10 @@ impl Path<'_> {
             .iter()
             .filter(|finding| finding.agents.iter().any(|agent| agent == self.agent));
         let mut since = own.map(|finding| finding.since).max();
-        if self.cause.is_none() && is_fault(self.state.tone) && is_fault(status.tone()) {
+        if self.cause.is_none()
+            && is_fault(self.state.tone)
+            && is_fault(crate::state::of_verdict(status).tone)
+        {
             since = since.max(Some(status.since));
         }
         since

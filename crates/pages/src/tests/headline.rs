@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::site::{ALL_SCOPES, frame};
 use super::{PLAIN, sample};
-use crate::{MonitorPage, Range, Template as _};
+use crate::Template as _;
+use crate::tests::blank;
 
 /// Returns the headline for a verdict, while one agent's latest probe was reset.
 fn headline(verdict: &str, reason: &str, scope: Value) -> String {
@@ -16,22 +17,18 @@ fn headline(verdict: &str, reason: &str, scope: Value) -> String {
     probe["outcome"] =
         json!({ "kind": "failed", "step": "initialize", "phase": "wait", "reason": "tcp_reset" });
     probe["detail"] = json!("initialize failed in wait: tcp_reset: reset by peer");
+    let agent = probe["agent"].as_str().unwrap().to_owned();
+    status["failed_probes"][agent] =
+        json!({ "step": "initialize", "reason": "tcp_reset", "finding": "reset by peer" });
 
-    let page = MonitorPage {
-        frame: frame(ALL_SCOPES),
-        monitor: &PLAIN.decode(sample::monitor("docs", "platform")),
-        status: &PLAIN.decode(status),
-        range: Range::Hour,
-        history: &PLAIN.decode(sample::history("docs", 3600, 60)),
-        histograms: &[],
-        transitions: &[],
-        contract: None,
-        tools: None,
-        incidents: &[],
-        deploys: &[],
-        slos: &[],
-    };
-    let html = page.render().unwrap();
+    let html = blank::monitor(
+        frame(ALL_SCOPES),
+        &PLAIN.decode(sample::monitor("docs", "platform")),
+        &PLAIN.decode(status),
+        &PLAIN.decode(sample::history("docs", 3600, 60)),
+    )
+    .render()
+    .unwrap();
     assert!(html.contains("Connection reset from ap"));
 
     let (_, rest) = html.split_once("<h2>").unwrap();

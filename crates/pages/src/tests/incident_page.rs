@@ -2,37 +2,18 @@
 
 use api_types::failures::IncidentFailure;
 use api_types::incidents::Incident;
-use api_types::member_facts::FactsByMonitor;
 use model::{Reason, Step};
 
 use super::site::{ALL_SCOPES, frame};
 use super::{PLAIN, sample};
-use crate::{IncidentPage, IncidentView, IncidentsPage, IncidentsView};
+use crate::tests::blank;
+use crate::{IncidentPage, IncidentsPage};
 
 fn render(incident: &Incident, failures: &[IncidentFailure]) -> String {
-    let page = IncidentPage {
-        frame: frame(ALL_SCOPES),
-        incident,
-        deliveries: &[],
-        status: None,
-        trace: None,
-        deploy: None,
-    };
-    IncidentView {
-        public_acknowledgement: None,
-        ignorable: &Default::default(),
-        ended_logins: &[],
-        hidden_deliveries: None,
-        closes_at: None,
-        surroundings: None,
-        page,
-        contract: None,
-        tool_lists: &Default::default(),
+    IncidentPage {
         failures,
-        gitops: &[],
-        facts: &FactsByMonitor::new(),
-        false_alarm: None,
         next_step: "Read the log.",
+        ..blank::incident(frame(ALL_SCOPES), incident)
     }
     .to_string()
 }
@@ -72,18 +53,9 @@ fn tool_change_is_not_shown_as_a_failure() {
 #[test]
 fn list_marks_only_false_alarms() {
     let incidents: Vec<Incident> = PLAIN.decode(sample::incidents());
-    let page = IncidentsPage {
-        frame: frame(ALL_SCOPES),
-        incidents: &incidents,
-        state: "",
-        monitor: "",
-        next: None,
-    };
-    let marked = IncidentsView {
-        filters: crate::IncidentFilters::default(),
-        page,
+    let marked = IncidentsPage {
         false_alarms: &[42],
-        closings: &Default::default(),
+        ..blank::incidents(frame(ALL_SCOPES), &incidents)
     };
     assert_eq!(marked.to_string().matches("False alarm").count(), 1);
 }

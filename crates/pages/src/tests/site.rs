@@ -16,7 +16,9 @@ use model::verdict::Verdict;
 use serde_json::json;
 
 use super::sample::{self, Decoder, MONITORS};
-use crate::overview::{Entry, Query, Row};
+use crate::OverviewRow;
+use crate::overview::{Entry, Query};
+use crate::tests::blank;
 use crate::*;
 
 pub(super) const ALL_SCOPES: Scopes = Scopes {
@@ -37,15 +39,20 @@ pub(super) fn frame(scopes: Scopes) -> Frame<'static> {
     }
 }
 
-pub(super) fn row(decoder: Decoder, (name, team, verdict, age): (&str, &str, &str, i64)) -> Row {
-    Row {
+pub(super) fn row(
+    decoder: Decoder,
+    (name, team, verdict, age): (&str, &str, &str, i64),
+) -> OverviewRow {
+    OverviewRow {
         status: decoder.decode(sample::status(name, verdict, age)),
         labels: decoder.decode(json!({"team": team})),
+        display_name: None,
+        only_checks: None,
         days: decoder.decode(sample::history(name, 30 * 86_400, 86_400)),
     }
 }
 
-pub(super) fn entry(row: &Row) -> Entry<'_> {
+pub(super) fn entry(row: &OverviewRow) -> Entry<'_> {
     let Status {
         monitor,
         url,
@@ -134,12 +141,10 @@ impl Site {
             self.add(
                 name,
                 &OverviewPage {
-                    frame,
-                    query,
-                    selection,
                     rows,
                     incidents,
                     agents: all.len().min(8),
+                    ..blank::overview(frame, query, selection)
                 },
             );
         }
@@ -153,26 +158,21 @@ impl Site {
             self.slos.clone(),
         );
         let cases = [
-            ("monitor", 5, Range::Hour),
-            ("monitor-30d", 5, Range::Month),
-            ("monitor-drift", 1, Range::Day),
-            ("monitor-regional", 10, Range::Hour),
+            ("monitor", 5, "1h", 3600, 60),
+            ("monitor-30d", 5, "30d", 30 * 86_400, 6 * 3600),
+            ("monitor-drift", 1, "24h", 86_400, 900),
+            ("monitor-regional", 10, "1h", 3600, 60),
         ];
-        for (file, index, range) in cases {
+        for (file, index, range, seconds, step) in cases {
             let (name, team, verdict, age) = MONITORS[index];
             let monitor: Monitor = decoder.decode(sample::monitor(name, team));
             let status: Status = decoder.decode(sample::status(name, verdict, age));
-            let history: History =
-                decoder.decode(sample::history(name, range.seconds(), range.step_seconds()));
+            let history: History = decoder.decode(sample::history(name, seconds, step));
             let contract: Contract = decoder.decode(sample::contract(name == "billing"));
             let is_own = |monitors: &[String]| monitors.contains(&status.monitor);
             let page = MonitorPage {
-                frame: self.frame(false),
-                monitor: &monitor,
-                status: &status,
-                range,
-                history: &history,
-                histograms: &sample::histograms(name, range.seconds(), range.step_seconds()),
+                period: Period::last(range, self.frame(false).now).unwrap(),
+                histograms: &sample::histograms(name, seconds, step),
                 transitions: &decoder.decode::<Vec<_>>(sample::transitions()),
                 contract: Some(&contract),
                 tools: Some(&decoder.decode(sample::tools())),
@@ -191,6 +191,7 @@ impl Site {
                     .filter(|one| is_own(&one.monitors))
                     .cloned()
                     .collect::<Vec<_>>(),
+                ..blank::monitor(self.frame(false), &monitor, &status, &history)
             };
             let recipients = decoder.decode(sample::recipients(name));
             self.add_monitor(file, page, &recipients);
@@ -224,27 +225,18 @@ impl Site {
         detail.network_findings.extend(finding);
         detail.addresses = addresses.unwrap_or_default();
         detail.widgets = widgets;
-        let view = MonitorView {
+        let view = MonitorPage {
             region_phases: Some(Phases {
                 tools: &[],
                 history: &history,
                 chosen: None,
             }),
-            maintenance: &[],
-            closings: &Default::default(),
-            detail: &detail,
+            status: &detail,
             uptime: Some(Uptime {
                 percent: Some(92.5),
                 observed_percent: 62.5,
                 month_percent: Some(99.95),
             }),
-            tool_lists: &Default::default(),
-            percentile: Default::default(),
-            routes: None,
-            reviews: &[],
-            tab: None,
-            page,
-            period: Period::last(page.range.as_str(), page.frame.now).unwrap(),
             regions: &regions,
             probes: Some(Probes {
                 recent: &probes,
@@ -255,6 +247,7 @@ impl Site {
                 ..Probes::default()
             }),
             recipients: Some(recipients),
+            ..page
         };
         self.add(file, &view);
         if file == "monitor" {
@@ -262,7 +255,7 @@ impl Site {
             self.add_routes(view, &["ap", "eu", "sa", "us", "af", "au"], 2);
             for (tab, name) in Tab::ALL {
                 let tab = Some(tab);
-                self.add(&format!("monitor-{name}"), &MonitorView { tab, ..view });
+                self.add(&format!("monitor-{name}"), &MonitorPage { tab, ..view });
             }
         }
     }
@@ -357,6 +350,7 @@ impl Site {
                 next: suffix,
                 error: None,
                 token: None,
+                sso_url: None,
             },
         );
         self.add(
@@ -365,6 +359,7 @@ impl Site {
                 next: "/ui",
                 error: Some(error),
                 token: None,
+                sso_url: None,
             },
         );
         self.add(
@@ -373,6 +368,7 @@ impl Site {
                 next: "/ui",
                 error: None,
                 token: Some(suffix),
+                sso_url: None,
             },
         );
         self.add(

@@ -198,7 +198,7 @@ impl Gates {
         watch.set_baseline(reader.finish().without_latencies());
         self.history.gates.push(watch.gate.clone());
         self.running.push(watch);
-        self.history.gates.last().map(|gate| answer(gate))
+        self.history.gates.last().map(answer)
     }
 
     pub(super) fn handle_result(&mut self, agent: usize, seen: &Seen, now: Ms) {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api_types::GateDetail;
 use api_types::gate_evidence::Decision;
+use api_types::gates::Gate;
 use api_types::gates::GateRequest;
 use clap::Args;
 use model::Period;
@@ -45,7 +45,7 @@ impl WaitArgs {
         api: &Options,
         request: &GateRequest,
         deploy_timeout: Option<Period>,
-    ) -> Result<GateDetail, Error> {
+    ) -> Result<Gate, Error> {
         let query = deploy_timeout.map(|timeout| format!("?deploy_timeout={timeout}"));
         let gate = self.post(api, request, &query.unwrap_or_default()).await?;
         Ok(self.announce(gate))
@@ -61,7 +61,7 @@ impl WaitArgs {
         api: &Options,
         mut request: GateRequest,
         has_revision: bool,
-    ) -> Result<GateDetail, Error> {
+    ) -> Result<Gate, Error> {
         let gate = self.post(api, &request, AFTER_ROLLOUT).await?;
         let is_promoted =
             gate.decision == Decision::Promote && !gate.findings.has_several_versions();
@@ -72,18 +72,13 @@ impl WaitArgs {
         Ok(self.announce(self.post(api, &request, AFTER_ROLLOUT).await?))
     }
 
-    async fn post(
-        &self,
-        api: &Options,
-        request: &GateRequest,
-        query: &str,
-    ) -> Result<GateDetail, Error> {
+    async fn post(&self, api: &Options, request: &GateRequest, query: &str) -> Result<Gate, Error> {
         let request = Request::post(&format!("/api/v1/gates{query}")).json(request);
         let limit = self.retry_for.duration().min(START_RETRY_LIMIT);
         self.call(api, &request, limit).await
     }
 
-    fn announce(&self, gate: GateDetail) -> GateDetail {
+    fn announce(&self, gate: Gate) -> Gate {
         if gate.decision == Decision::Pending {
             self.note(&text::plan(&gate));
         } else {
@@ -96,12 +91,12 @@ impl WaitArgs {
     pub(crate) async fn until_decided(
         &self,
         api: &Options,
-        mut gates: Vec<GateDetail>,
-    ) -> Result<Vec<GateDetail>, Error> {
+        mut gates: Vec<Gate>,
+    ) -> Result<Vec<Gate>, Error> {
         let mut reported = Instant::now();
         let mut shown = gates.clone();
         loop {
-            let is_pending = |gate: &GateDetail| gate.decision == Decision::Pending;
+            let is_pending = |gate: &Gate| gate.decision == Decision::Pending;
             let pending = gates.iter().filter(|gate| is_pending(gate)).count();
             if pending == 0 || gates.iter().any(|gate| gate.decision == Decision::Rollback) {
                 return Ok(gates);
@@ -142,12 +137,7 @@ impl WaitArgs {
     }
 
     /// Repeats an idempotent request for up to `limit` while the coordinator is unavailable.
-    async fn call(
-        &self,
-        api: &Options,
-        request: &Request,
-        limit: Duration,
-    ) -> Result<GateDetail, Error> {
+    async fn call(&self, api: &Options, request: &Request, limit: Duration) -> Result<Gate, Error> {
         let mut deadline = None;
         loop {
             let error = match api.call(request).await {

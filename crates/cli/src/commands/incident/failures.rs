@@ -8,7 +8,7 @@ use crate::wrap;
 
 /// Returns a paragraph for each failure, between empty lines.
 pub(super) fn all(detail: &IncidentDetail) -> String {
-    let is_regional = detail.place.is_some();
+    let is_regional = detail.incident.place.is_some();
     let mut paragraphs = Vec::from_iter(detail.failures.iter().map(paragraph));
     // A slow path has no failed probe.
     if is_regional

@@ -106,7 +106,7 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
     };
     let muted = if incident.muted {
         ", muted by maintenance"
-    } else if detail.false_alarm.is_some() {
+    } else if detail.incident.false_alarm.is_some() {
         ", marked as a false alarm"
     } else {
         ""

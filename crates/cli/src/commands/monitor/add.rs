@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use api_types::AliasKind;
 use api_types::apply::ApplyRequest;
 use api_types::status::Status;
-use api_types::{AliasKind, StatusDetail};
 use clap::Args;
 use model::login::is_advertised;
 use model::verdict::Verdict;
@@ -341,7 +341,7 @@ async fn first_verdict(args: &AddArgs, id: &MonitorId) -> Result<Response, api::
         let response = args.api.send(&request).await;
         progress.clear();
         let response = response?;
-        let (status, waited): (StatusDetail, _) = (response.parse()?, started.elapsed());
+        let (status, waited): (Status, _) = (response.parse()?, started.elapsed());
         let unwatched = &status.unwatched;
         // An agent may be about to connect, but its address policy changes only with a restart.
         let is_unwatched = unwatched

@@ -1,12 +1,12 @@
 //! A monitor's network findings and addresses.
 
-use api_types::StatusDetail;
 use api_types::network_findings::{AddressStatus, NetworkFinding};
+use api_types::status::Status;
 
 use crate::table::{join, optional, prose, seconds, table, text, when};
 
 /// Returns what the monitor ignores, a paragraph for each finding, and a table of the addresses.
-pub(super) fn render(status: &StatusDetail) -> String {
+pub(super) fn render(status: &Status) -> String {
     let mut lines = String::new();
     for (noun, names) in [
         ("warnings", join(&status.ignore_warnings, ", ")),
@@ -65,7 +65,7 @@ fn address_row(status: &AddressStatus) -> [String; 6] {
 }
 
 /// Returns the text that follows the verdict's explanation in the list of monitors.
-pub(super) fn note(status: &StatusDetail) -> String {
+pub(super) fn note(status: &Status) -> String {
     if status.network_findings.is_empty() {
         return String::new();
     }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::Incident;
+use api_types::status::Status;
 use api_types::statuses::OnlyChecks;
-use api_types::{StatusDetail, without_check_ids};
+use api_types::without_check_ids;
 use model::phrase_of_code;
 use model::verdict::Verdict;
 use serde::Deserialize;
@@ -32,7 +33,7 @@ enum Urgency {
 }
 
 pub(super) struct Entry {
-    status: StatusDetail,
+    status: Status,
     only_checks: Option<OnlyChecks>,
     /// The open incidents that the verdict does not show.
     warnings: Vec<String>,
@@ -43,7 +44,7 @@ impl Entry {
         let json = Value::Object(status);
         let invalid = |_| Error::UnexpectedResponse("valid status");
         Ok(Self {
-            status: <StatusDetail as Deserialize>::deserialize(&json).map_err(invalid)?,
+            status: <Status as Deserialize>::deserialize(&json).map_err(invalid)?,
             only_checks: OnlyChecks::deserialize(&json["only_checks"]).ok(),
             warnings: Vec::new(),
         })

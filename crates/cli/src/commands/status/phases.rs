@@ -1,11 +1,12 @@
 //! The tables of each region's time by phase, and of each tool's latency.
 
-use api_types::{PhasePercentiles, REGION_PHASES, RegionPhases, StatusDetail, ToolLatency};
+use api_types::status::Status;
+use api_types::{PhasePercentiles, REGION_PHASES, ToolLatency};
 
 use crate::table::{optional, table, text};
 
 /// Returns the tables that have measurements.
-pub(super) fn render(status: &StatusDetail) -> String {
+pub(super) fn render(status: &Status) -> String {
     regions(status) + &tools(&status.tool_latency)
 }
 
@@ -27,8 +28,8 @@ fn tools(tools: &[ToolLatency]) -> String {
     format!("\nlatency by tool:\n{}", table(&rows))
 }
 
-fn regions(status: &StatusDetail) -> String {
-    if status.phases.values().all(RegionPhases::is_empty) {
+fn regions(status: &Status) -> String {
+    if status.regions.iter().all(|region| region.phases.is_empty()) {
         return String::new();
     }
     let row = |region, [dns, connect, tls, network, server]: [String; 5]| {
@@ -39,10 +40,7 @@ fn regions(status: &StatusDetail) -> String {
         REGION_PHASES.map(str::to_uppercase),
     )];
     for region in &status.regions {
-        let cells = status
-            .phases_of(&region.region)
-            .all()
-            .map(|it| optional(it.map(cell)));
+        let cells = region.phases.all().map(|it| optional(it.map(cell)));
         rows.push(row(text(&region.region), cells));
     }
     format!("\ntime by phase, p50 / p95:\n{}", table(&rows))

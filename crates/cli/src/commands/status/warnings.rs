@@ -1,7 +1,7 @@
 //! The open incidents that a monitor's verdict does not show.
 
-use api_types::StatusDetail;
 use api_types::incidents::{Incident, IncidentList, MemberState};
+use api_types::status::Status;
 use model::verdict::Verdict;
 
 use crate::api::{Options, Request};
@@ -15,7 +15,7 @@ pub(super) async fn open_incidents(api: &Options) -> Vec<Incident> {
 }
 
 /// Describes each incident in which a monitor fails although it seems healthy.
-pub(super) fn of(status: &StatusDetail, incidents: &[Incident]) -> Vec<String> {
+pub(super) fn of(status: &Status, incidents: &[Incident]) -> Vec<String> {
     let seems_healthy = status.verdict == Verdict::Up || status.is_ignored;
     let real = incidents
         .iter()

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use api_types::Time;
 use api_types::gate_evidence::{Decision, ShareTest};
 use api_types::gates::Gate;
-use api_types::{GateDetail, Time};
 use model::monitor::GateSpec;
 
 use crate::table::{join, plural, prose, seconds, table, text};
 
 /// Renders each gate's decision, notes and regions.
-pub(in crate::output) fn render(gates: &[GateDetail]) -> String {
-    let one = |gate: &GateDetail| {
+pub(in crate::output) fn render(gates: &[Gate]) -> String {
+    let one = |gate: &Gate| {
         let mut lines: Vec<String> = (gates.len() > 1).then(|| title(gate)).into_iter().collect();
         lines.push(headline(gate));
         lines.extend(notes(gate));
@@ -27,8 +27,8 @@ pub(in crate::output) fn render(gates: &[GateDetail]) -> String {
 }
 
 /// Renders each gate's title and headline, after an empty line.
-pub(crate) fn overview(gates: &[GateDetail]) -> String {
-    let one = |gate: &GateDetail| format!("\n{}\n{}\n", title(gate), headline(gate));
+pub(crate) fn overview(gates: &[Gate]) -> String {
+    let one = |gate: &Gate| format!("\n{}\n{}\n", title(gate), headline(gate));
     gates.iter().map(one).collect::<Vec<_>>().concat()
 }
 

@@ -1,8 +1,8 @@
 //! JUnit XML for deploy gates: one suite per gate, with a test case for its decision and for each
 //! condition. A rollback is a failure, and any other decision except a promotion is an error.
 
-use api_types::GateDetail;
 use api_types::gate_evidence::{ConditionState, Decision, GateCondition};
+use api_types::gates::Gate;
 
 use super::{Case, CaseResult, Suite, document};
 use crate::output::gate::text;
@@ -10,11 +10,11 @@ use crate::table::prose;
 
 const CLASS: &str = "parallax.gate";
 
-pub(in crate::output) fn render(gates: &[GateDetail]) -> String {
+pub(in crate::output) fn render(gates: &[Gate]) -> String {
     document(&gates.iter().map(suite).collect::<Vec<_>>())
 }
 
-pub(in crate::output) fn suite(gate: &GateDetail) -> Suite {
+pub(in crate::output) fn suite(gate: &Gate) -> Suite {
     let time_us = u64::try_from(text::elapsed(gate).as_micros()).unwrap_or_default();
     let (kind, message) = (prose(&gate.decision.to_string()), text::headline(gate));
     let decision = Case {
@@ -56,7 +56,7 @@ pub(in crate::output) fn suite(gate: &GateDetail) -> Suite {
 }
 
 /// A condition fails only if its gate does, so the test counts agree with the exit status.
-fn condition(gate: &GateDetail, condition: &GateCondition) -> Case {
+fn condition(gate: &Gate, condition: &GateCondition) -> Case {
     let (kind, message) = (
         prose(&condition.state.to_string()),
         prose(&condition.detail),

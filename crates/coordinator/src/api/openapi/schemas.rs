@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use api_types::AddedField;
 use schemars::Schema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::transform::transform_subschemas;
@@ -56,20 +55,7 @@ impl Schemas {
     }
 
     pub(super) fn into_components(mut self) -> Map<String, Value> {
-        let added = AddedField::ALL.map(|field| (field, field.schema(&mut self.responses)));
         let mut components = self.responses.take_definitions(true);
-        for (field, value) in added {
-            for name in field.schemas {
-                if let Some(schema) = components.get_mut(*name) {
-                    schema["properties"][field.name] = value.clone();
-                    if field.is_required
-                        && let Some(required) = schema["required"].as_array_mut()
-                    {
-                        required.push(field.name.into());
-                    }
-                }
-            }
-        }
 
         // A stored spec can lack these fields, but a response has the values that apply.
         let spec = components.get_mut("MonitorSpec");

@@ -1,10 +1,10 @@
 //! The operations that define, pause and delete monitors and read their verdicts.
 
-use api_types::StatusDetail;
 use api_types::apply::{ApplyOutcome, ApplyRequest};
 use api_types::credential::CredentialRequest;
 use api_types::monitors::{Monitor, MonitorList, MonitorRequest};
 use api_types::recipients::Recipients;
+use api_types::status::Status;
 use api_types::transitions::TransitionList;
 use axum::extract::DefaultBodyLimit;
 use axum::handler::Handler as _;
@@ -126,7 +126,7 @@ pub(super) fn states() -> [Operation; 4] {
             "getStatus",
             "Get a monitor's verdict, its evidence and the state of each region.",
         )
-        .response::<StatusDetail>(OK)
+        .response::<Status>(OK)
         .errors(&[INVALID]),
         Operation::get(
             "/api/v1/monitors/{id}/recipients",

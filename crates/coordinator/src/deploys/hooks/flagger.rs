@@ -2,7 +2,6 @@
 
 use std::slice;
 
-use api_types::GateDetail;
 use api_types::deploys::{Deploy, DeployRequest, DeployResult};
 use api_types::gate_evidence::Decision;
 use api_types::gates::{Gate, GateRequest};
@@ -174,7 +173,7 @@ impl Deploys {
         &self,
         requester: &Requester,
         rollout: &Rollout<'_>,
-    ) -> Result<(Option<GateDetail>, Written), DeployError> {
+    ) -> Result<(Option<Gate>, Written), DeployError> {
         self.require_monitors(requester, rollout.monitors()).await?;
         let (monitor, mut written) = (rollout.monitor.as_str(), Written::Unchanged);
         let own = self.gate_by_key(requester, monitor, &rollout.gate_key);
@@ -245,8 +244,8 @@ fn gate_request(metadata: &FlaggerMetadata) -> Result<GateRequest, DeployError> 
     })
 }
 
-fn with_gate(mut response: HookResponse, gate: GateDetail) -> HookResponse {
-    response.gate = Some(gate.gate);
+fn with_gate(mut response: HookResponse, gate: Gate) -> HookResponse {
+    response.gate = Some(gate.without_findings());
     response
 }
 

@@ -104,7 +104,7 @@ pub(super) async fn false_alarm(Extension(visit): Extension<Visit>, Path(id): Pa
     let detail: IncidentDetail = visit.api.get(&format!("/incidents/{id}")).await?;
     let mut values = Fields::default();
     form.content.buttons = vec![("save", "Mark as a false alarm")];
-    if let Some(mark) = &detail.false_alarm {
+    if let Some(mark) = &detail.incident.false_alarm {
         values.add("reason", &mark.reason);
         form.content.buttons = vec![("save", "Save reason"), ("remove", "Remove the mark")];
     }
@@ -117,7 +117,7 @@ pub(super) async fn false_alarm(Extension(visit): Extension<Visit>, Path(id): Pa
         "Why users were not affected. It is not public.",
     )]);
     let stale = form
-        .check_unchanged(&json!({ "generation": 1, "spec": detail.false_alarm }))
+        .check_unchanged(&json!({ "generation": 1, "spec": detail.incident.false_alarm }))
         .err();
     if !visit.is_submission() || stale.is_some() {
         return form.show(stale).await;

@@ -279,7 +279,7 @@ impl<'a> Tenures<'a> {
 /// Returns the attempts up to and including that of `gate`, oldest first, with the earlier gates.
 fn attempts<'a>(gate: &'a Gate, history: &'a History) -> Vec<Attempt<'a>> {
     let earlier_gates = || {
-        let gates = history.gates.iter().map(|other| &other.gate);
+        let gates = history.gates.iter();
         gates.filter(|other| other.id < gate.id)
     };
     let is_echo = |marker: &Deploy| {

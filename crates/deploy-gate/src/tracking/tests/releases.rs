@@ -68,11 +68,11 @@ impl Log {
             .iter()
             .rfind(|it| it.key == gate_key(&request));
         if let Some(gate) = known.filter(|it| self.history.repeats_gate(it, &request, self.now)) {
-            return Ok(gate.gate.clone());
+            return Ok(gate.clone());
         }
         let (mut gate, _) = self.history.new_gate(&request, self.now)?;
         gate.id = self.history.gates.len() as u64 + 1;
-        self.history.gates.push(gate.clone().into());
+        self.history.gates.push(gate.clone());
         Ok(gate)
     }
 

@@ -7,7 +7,6 @@ mod replacements;
 
 use std::time::Duration;
 
-use api_types::GateDetail;
 use api_types::gate_evidence::Decision::{self, Inconclusive, Promote, Rollback};
 use api_types::gates::{Gate, GateOverride, GateRequest};
 use assessment::Downtime;
@@ -102,7 +101,7 @@ impl Story {
         decision(&self.deploy(json!({ "version": version })))
     }
 
-    fn deploy(&mut self, marker: Value) -> GateDetail {
+    fn deploy(&mut self, marker: Value) -> Gate {
         let id = self.log.mark(marker);
         self.gate(json!({ "deploy": id }))
     }
@@ -121,7 +120,7 @@ impl Story {
     }
 
     /// Runs a gate to its end. It is stored and read back in every round.
-    fn gate(&mut self, mut request: Value) -> GateDetail {
+    fn gate(&mut self, mut request: Value) -> Gate {
         request["monitor"] = json!("docs");
         let mut watch = self.start(&serde_json::from_value(request).unwrap());
         let mut seen = observation(PAIR);

@@ -17,7 +17,7 @@ impl Watch {
             .tally
             .findings(self.gate.version.is_some(), latency.collect());
 
-        let gate = &mut self.gate.gate;
+        let gate = &mut self.gate;
         gate.decision = core.decision().into();
         gate.why = core.why();
         gate.decided_at = core.decided_at().map(Time::from_unix_ms);

@@ -1,7 +1,7 @@
 //! Single probes, and the history of each region.
 
+use api_types::PhasePercentiles;
 use api_types::status::Status;
-use api_types::{PhasePercentiles, StatusDetail};
 use serde_json::json;
 
 use super::{Decoder, ago};
@@ -66,8 +66,9 @@ pub(in crate::tests) fn regions(decoder: Decoder, histograms: &[Histogram]) -> V
 pub(in crate::tests) fn phases(
     status: &Status,
     regions: &[RegionHistory],
-) -> (StatusDetail, PhaseHistory) {
-    let current = (0..).zip(&status.regions).map(|(index, region)| {
+) -> (Status, PhaseHistory) {
+    let mut detail = status.clone();
+    for (index, region) in (0..).zip(&mut detail.regions) {
         let phases = [0.0, 20.0, 44.0, 60.0, 50.0].map(|ms| {
             let p50_ms = ms * f64::from(index);
             (p50_ms > 0.0).then_some(PhasePercentiles {
@@ -77,10 +78,8 @@ pub(in crate::tests) fn phases(
                 p99_ms: p50_ms * 2.0,
             })
         });
-        (region.region.clone(), phases.into())
-    });
-    let mut detail = crate::released::status(status).unwrap();
-    detail.phases = current.collect();
+        region.phases = phases.into();
+    }
     let mut history = PhaseHistory::default();
     history.phases[2] = regions.to_vec();
     let usual = UsualProbe {

@@ -10,6 +10,7 @@ use api_types::slos::{SloFigures, SloStatus};
 use serde_json::json;
 
 use super::Site;
+use crate::tests::blank;
 use crate::tests::sample;
 use crate::*;
 
@@ -20,33 +21,25 @@ impl Site {
         self.add(
             "incidents",
             &IncidentsPage {
-                frame,
-                incidents,
-                state: "",
-                monitor: "",
                 next: Some("38"),
+                ..blank::incidents(frame, incidents)
             },
         );
         self.add(
             "incidents-empty",
             &IncidentsPage {
-                frame: self.frame(true),
-                incidents: &[],
-                state: "",
                 monitor: decoder.suffix,
-                next: None,
+                ..blank::incidents(self.frame(true), &[])
             },
         );
         let deliveries: &Vec<Delivery> = &decoder.decode(sample::deliveries());
         let status = decoder.decode(sample::status("docs", "outage", 254));
         let deploy = self.deploys[1].clone();
         let page = IncidentPage {
-            frame,
-            incident: &incidents[0],
             deliveries,
             status: Some(&status),
-            trace: None,
             deploy: Some(&deploy),
+            ..blank::incident(frame, &incidents[0])
         };
         self.add("incident", &page);
         let (status, trace) = (
@@ -58,12 +51,10 @@ impl Site {
             ..frame
         };
         let regional = IncidentPage {
-            frame,
-            incident: &incidents[1],
             deliveries: &deliveries[1..2],
             status: Some(&status),
             trace: Some(&trace),
-            deploy: None,
+            ..blank::incident(frame, &incidents[1])
         };
         self.add("incident-regional", &regional);
         self.add_paths(regional);
@@ -154,6 +145,7 @@ impl Site {
                 detail: &self.decoder.decode(sample::deploy_detail()),
                 gates,
                 incidents,
+                false_alarms: &[],
             },
         );
         let detail = &DeployDetail {
@@ -167,6 +159,7 @@ impl Site {
                 detail,
                 gates,
                 incidents,
+                false_alarms: &[],
             },
         );
     }
@@ -183,10 +176,9 @@ impl Site {
         );
         self.add(
             "gate-rollback",
-            &GateView {
+            &GatePage {
                 frame,
-                gate: &gates[1],
-                findings: &self.decoder.decode(json!({
+                gate: &Gate { findings: self.decoder.decode(json!({
                     "versions": [
                         { "version": "1.5.1", "probes": 90, "share": 0.6 },
                         { "version": "1.4.2", "probes": 60, "share": 0.4 },
@@ -194,7 +186,7 @@ impl Site {
                     "baseline": { "release": "1.4.2", "from": frame.now, "until": frame.now },
                     "latency": [{ "agent": "fra-1", "region": "eu", "p95_ms": 850, "limit_ms": 325 }],
                     "degraded": 3,
-                })),
+                })), ..gates[1].clone() },
             },
         );
         // A decision that only a newer coordinator knows.
@@ -249,6 +241,7 @@ impl Site {
             &SloPage {
                 frame,
                 slo: &slos[1],
+                login_only: &[],
             },
         );
         let figures: SloFigures = decoder.decode(json!({"total": 0, "good": 0, "failed": 0, "slow": 0, "budget_minutes": 43.2, "excluded": {}}));
@@ -259,7 +252,14 @@ impl Site {
             report: None,
             ..slos[0].clone()
         };
-        self.add("slo-empty", &SloPage { frame, slo });
+        self.add(
+            "slo-empty",
+            &SloPage {
+                frame,
+                slo,
+                login_only: &[],
+            },
+        );
 
         let channels: Vec<ChannelHealth> = decoder.decode(sample::channels());
         let deliveries: Vec<Delivery> = decoder.decode(sample::deliveries());
@@ -270,33 +270,24 @@ impl Site {
         self.add(
             "mesh",
             &MeshPage {
-                frame,
                 agents,
-                peers,
                 channels: Some(&channels),
-                independent: None,
                 dead_letters: &deliveries[..1],
+                ..blank::mesh(frame, peers)
             },
         );
         let page = MeshPage {
-            frame,
             agents,
-            peers,
             independent: Some(2),
-            channels: None,
-            dead_letters: &[],
+            ..blank::mesh(frame, peers)
         };
         self.add("mesh-shared-network", &page);
         let peers = &decoder.decode(json!({"as_of": frame.now, "agents": []}));
         self.add(
             "mesh-empty",
             &MeshPage {
-                frame: self.frame(true),
-                agents: &[],
-                peers,
                 channels: Some(&[]),
-                independent: None,
-                dead_letters: &[],
+                ..blank::mesh(self.frame(true), peers)
             },
         );
     }

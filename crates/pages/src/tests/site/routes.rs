@@ -3,13 +3,12 @@
 use serde_json::json;
 
 use super::{Site, sample};
-use crate::MonitorPage;
 
 impl Site {
     /// Adds the summary and the latency tab of a monitor that is rerouted from `eu`.
     pub(super) fn add_routes(
         &mut self,
-        view: crate::MonitorView<'_>,
+        view: crate::MonitorPage<'_>,
         regions: &[&str],
         per_region: usize,
     ) {
@@ -38,14 +37,10 @@ impl Site {
             .truncate(per_region);
         let routes = sample::routes(&["eu-1", "us-1", "eu-2", "ap-1"], 190, decoder.suffix);
         let routes = decoder.decode(routes);
-        let mut detail = crate::released::status(&decoder.decode(status)).unwrap();
+        let mut detail: api_types::status::Status = decoder.decode(status);
         detail.network_findings.push(decoder.decode(finding));
-        let view = crate::MonitorView {
-            page: MonitorPage {
-                status: &detail,
-                ..view.page
-            },
-            detail: &detail,
+        let view = crate::MonitorPage {
+            status: &detail,
             routes: Some(&routes),
             region_phases: Some(crate::Phases {
                 tools: &[],
@@ -58,7 +53,7 @@ impl Site {
             let file = format!("routes-{}-{name}", history.round_trips.len());
             self.add(
                 &file,
-                &crate::MonitorView {
+                &crate::MonitorPage {
                     tab: Some(*tab),
                     ..view
                 },

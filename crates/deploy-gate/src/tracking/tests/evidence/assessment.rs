@@ -104,7 +104,7 @@ fn during_deploy(key: &str) -> Run {
         (key.into(), DeployResult::Running.into(), Some(1));
     run.history.deploys.push(marker);
     run.watch = Watch::start(
-        run.watch.gate.gate,
+        run.watch.gate,
         0,
         run.watch.core.spec,
         &run.history,

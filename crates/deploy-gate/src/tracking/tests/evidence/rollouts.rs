@@ -16,7 +16,7 @@ fn after(earlier: &[(&str, DeployResult)], served: &str) -> Run {
     }
     run.watch.gate.version = Some("3".into());
     run.watch = Watch::start(
-        run.watch.gate.gate,
+        run.watch.gate,
         0,
         run.watch.core.spec,
         &run.history,

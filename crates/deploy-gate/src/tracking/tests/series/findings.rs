@@ -29,7 +29,7 @@ fn rollback_names_the_tool_and_offers_no_command_for_errors() {
     for (kind, has_command) in [(LacksTool, true), (Failing, false)] {
         let mut story = Story::new();
         story.serve(&[("2", kind)]);
-        let why = story.deploy(json!({ "version": "2" })).gate.why;
+        let why = story.deploy(json!({ "version": "2" })).why;
         assert_eq!(why.contains("`search`"), has_command, "{why}");
         assert_eq!(
             why.contains("`parallax contract approve docs`"),

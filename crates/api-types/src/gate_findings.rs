@@ -1,55 +1,9 @@
-//! The current type of a gate, which adds its findings to the released one.
-
-use std::ops::{Deref, DerefMut};
+//! What a gate saw: the versions that answered, its baseline and the latency.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
-use crate::gates::Gate;
-
-/// A gate with what it saw.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct GateDetail {
-    /// The released fields.
-    #[serde(flatten)]
-    pub gate: Gate,
-    /// It is empty in a gate that a release up to 0.9.0 decided.
-    #[serde(default, skip_serializing_if = "GateFindings::is_empty")]
-    pub findings: GateFindings,
-}
-
-impl From<Gate> for GateDetail {
-    fn from(gate: Gate) -> Self {
-        Self {
-            gate,
-            findings: GateFindings::default(),
-        }
-    }
-}
-
-impl Deref for GateDetail {
-    type Target = Gate;
-
-    fn deref(&self) -> &Gate {
-        &self.gate
-    }
-}
-
-impl DerefMut for GateDetail {
-    fn deref_mut(&mut self) -> &mut Gate {
-        &mut self.gate
-    }
-}
-
-/// The current type of a [`GateList`](crate::gates::GateList).
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct GateDetailList {
-    /// The gates, newest first.
-    pub gates: Vec<GateDetail>,
-    /// The value of `after` that returns the next page.
-    pub next_after: Option<u64>,
-}
 
 /// Which releases a gate has seen and compared, and what it has measured since its warm-up.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
