@@ -7,7 +7,7 @@ use api_types::incidents::IncidentSeverity;
 use assessment::Concern;
 use incident::{Engine, Ignorable, MINUTE, Ms, Subject, TeamRule, Topic, member_name};
 use notify::{recipients, team as team_of};
-use resource::{ChannelType, ResourceSet};
+use resource::{ResourceSet, Service};
 use verdict::AccessHistory;
 
 use crate::agents::AgentFaults;
@@ -75,14 +75,13 @@ impl Tracker {
     pub fn handle_resources(&mut self, resources: Arc<ResourceSet>, now: Ms) {
         if !Arc::ptr_eq(&self.resources, &resources) {
             self.resources = Arc::clone(&resources);
-            let [routers, pagers] =
-                [ChannelType::Alertmanager, ChannelType::PagerDuty].map(|kind| {
-                    let channels = resources
-                        .channels
-                        .values()
-                        .filter(|it| it.spec.channel_type() == kind);
-                    channels.map(|it| it.name.clone()).collect()
-                });
+            let [routers, pagers] = [Service::Alertmanager, Service::PagerDuty].map(|kind| {
+                let channels = resources
+                    .channels
+                    .values()
+                    .filter(|it| it.spec.service() == kind);
+                channels.map(|it| it.name.clone()).collect()
+            });
             self.engine.set_storm_channels(routers, pagers);
             self.engine
                 .set_warning_channels(warning_channels(Arc::clone(&resources)));

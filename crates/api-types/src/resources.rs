@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use model::MonitorId;
 use model::monitor::FieldChange;
-use resource::{ChannelSpec, Kind, RouteSpec, SloSpec, StatusPageSpec, take_options};
+use resource::{Channel, Kind, RouteSpec, SloSpec, StatusPageSpec, take_options};
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -71,7 +71,7 @@ macro_rules! list {
     };
 }
 
-list!(StoredChannels, channels, ChannelSpec);
+list!(StoredChannels, channels, Channel);
 list!(StoredRoutes, routes, RouteSpec);
 list!(StoredSlos, slos, SloSpec);
 list!(StoredStatusPages, status_pages, StatusPageSpec);
@@ -171,8 +171,8 @@ mod tests {
         let body = json!({ "id": "ops", "generation": 1, "managed_by": "api", "spec": spec });
         assert_eq!(from_value::<Resource>(body.clone()).unwrap().spec, spec);
         assert!(matches!(
-            from_value::<Resource<ChannelSpec>>(body).unwrap().spec,
-            ChannelSpec::Slack(_)
+            from_value::<Resource<Channel>>(body).unwrap().spec,
+            Channel::Slack(_)
         ));
     }
 }

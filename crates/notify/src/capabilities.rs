@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use resource::ChannelSpec;
+use resource::Channel;
 
 use crate::channels::descriptor;
 
@@ -54,8 +54,8 @@ impl RateLimit {
 impl Capabilities {
     /// Returns the capabilities of a channel.
     #[must_use]
-    pub fn of(spec: &ChannelSpec) -> Self {
-        descriptor(&spec.into()).capabilities()
+    pub fn of(spec: &Channel) -> Self {
+        descriptor(spec).capabilities()
     }
 
     /// Returns the capabilities of a channel that takes every kind of notification and needs no resends.
@@ -81,8 +81,8 @@ pub(crate) struct Pacing {
 }
 
 impl Pacing {
-    pub(crate) fn of(spec: &ChannelSpec) -> Self {
-        descriptor(&spec.into()).pacing()
+    pub(crate) fn of(spec: &Channel) -> Self {
+        descriptor(spec).pacing()
     }
 }
 

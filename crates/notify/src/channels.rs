@@ -216,7 +216,7 @@ mod tests {
         );
         assert_eq!((added.is_new, added.former), (true, None));
         let removed = edit(&mail, "to", json!(["a@h.example"]));
-        let Some(resource::ChannelSpec::Email(former)) = removed.former else {
+        let Some(Channel::Email(former)) = removed.former else {
             panic!("{removed:?}");
         };
         assert_eq!(

@@ -1,6 +1,6 @@
 //! Decides whether two settings of a channel reach the same alerts.
 
-use resource::{Channel, ChannelSpec};
+use resource::Channel;
 use url::Url;
 
 use crate::channels::descriptor;
@@ -23,23 +23,22 @@ pub(crate) struct Move {
     /// Whether the new settings reach a place that lacks the alerts.
     pub(crate) is_new: bool,
     /// The settings for a place that has the alerts, and that the new settings do not reach.
-    pub(crate) former: Option<ChannelSpec>,
+    pub(crate) former: Option<Channel>,
 }
 
 impl Move {
-    pub(crate) fn between(old: &ChannelSpec, new: &ChannelSpec) -> Self {
-        let (old, new) = (Channel::from(old), Channel::from(new));
-        let before = descriptor(&old).places();
-        let after = descriptor(&new).places();
+    pub(crate) fn between(old: &Channel, new: &Channel) -> Self {
+        let before = descriptor(old).places();
+        let after = descriptor(new).places();
         let is_same_type = old.service() == new.service();
         let overlaps = is_same_type && before.iter().any(|place| after.contains(place));
         if !overlaps {
             return Self {
                 is_new: true,
-                former: Some(old.into()),
+                former: Some(old.clone()),
             };
         }
-        descriptor(&old).partial_move(&new)
+        descriptor(old).partial_move(new)
     }
 
     /// Returns whether only credentials or details of the transport differ.

@@ -18,7 +18,7 @@ use api_types::incidents::Incident;
 use api_types::member_facts::FactsByMonitor;
 use jiff::tz::TimeZone;
 use model::verdict::Verdict;
-use resource::ChannelSpec;
+use resource::Channel;
 use url::Url;
 
 use crate::capabilities::Capabilities;
@@ -96,7 +96,7 @@ impl Message {
 
     /// Returns the message for a channel. It is short if people read the channel.
     pub(crate) fn for_channel(
-        spec: &ChannelSpec,
+        spec: &Channel,
         notification: &Notification,
         context: &Context,
     ) -> Self {

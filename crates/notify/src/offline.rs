@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use resource::{Channel, ChannelSpec};
+use resource::Channel;
 use serde_json::{Value, json};
 
 use crate::channels::{Sent, alertmanager, descriptor, pagerduty, webhook};
@@ -23,16 +23,15 @@ pub type Reply = Option<(u16, Option<Duration>)>;
 /// receives one request with the fields `headline`, `text` and `is_new_page`. Its URL is the
 /// channel's `url`, if it has one.
 pub fn attempt(
-    spec: &ChannelSpec,
+    spec: &Channel,
     notification: &Notification,
     state: &ChannelState,
     now_ms: u64,
     post: &mut dyn FnMut(&str, &Value) -> Reply,
 ) -> Attempt {
     let mut state = initial_state(spec, notification, state);
-    let channel = Channel::from(spec);
-    let mut request = |url: &str, body: &Value| respond(&channel, post(url, body));
-    let sent = send(&channel, notification, &mut state, now_ms, &mut request);
+    let mut request = |url: &str, body: &Value| respond(spec, post(url, body));
+    let sent = send(spec, notification, &mut state, now_ms, &mut request);
     if sent.is_ok() {
         state.accept(&notification.event);
     }

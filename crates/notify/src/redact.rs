@@ -112,8 +112,8 @@ mod tests {
 
     fn redactor(url: &str) -> Redactor {
         let spec = json!({ "type": "webhook", "url": url, "secrets": ["tk_t0kent0ken"] });
-        let spec: resource::ChannelSpec = serde_json::from_value(spec).unwrap();
-        Redactor::of(&Channel::from(&spec))
+        let spec: Channel = serde_json::from_value(spec).unwrap();
+        Redactor::of(&spec)
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::deliveries::{ChannelHealth, ChannelState};
 use api_types::recipients::{self as wire, Recipients};
-use resource::{Channel, IncidentKind, IncidentSeverity, ResourceSet};
+use resource::{IncidentKind, IncidentSeverity, ResourceSet};
 
 use crate::readiness::is_usable;
 use crate::recipients::{Recipient, fallback_recipients, is_silenced, recipients};
@@ -72,8 +72,7 @@ fn merge<'a>(
         let channel = resources.channels.get(&found.channel);
         let mut recipient = wire::Recipient::new(state);
         recipient.channel = name.cloned();
-        recipient.channel_type =
-            channel.map(|channel| Channel::from(&channel.spec).service().to_string());
+        recipient.channel_type = channel.map(|channel| channel.spec.service().to_string());
         recipient.routes = Some(Vec::from_iter(found.route.clone()));
         recipient.after = found.after;
         recipient.last_success_at = health.and_then(|it| it.last_success_at);

@@ -4,7 +4,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use dial::Dialer;
-use resource::{Channel, ChannelSpec};
+use resource::{Channel, Service};
 
 use crate::channels::{self, Job, descriptor};
 use crate::context::Context;
@@ -57,7 +57,7 @@ impl Sender {
     /// else the default. `now_ms` is the wall clock in Unix milliseconds.
     pub async fn send(
         &self,
-        spec: &ChannelSpec,
+        spec: &Channel,
         notification: &Notification,
         state: &ChannelState,
         now_ms: u64,
@@ -82,22 +82,21 @@ impl Sender {
 
     async fn attempt(
         &self,
-        spec: &ChannelSpec,
+        spec: &Channel,
         notification: &Notification,
         context: &Context,
         state: &ChannelState,
         now_ms: u64,
     ) -> Attempt {
         let mut state = initial_state(spec, notification, state);
-        let channel = Channel::from(spec);
         let job = Job {
-            transport: Transport::new(self.dialer.clone(), self.proxy.clone(), &channel, now_ms),
+            transport: Transport::new(self.dialer.clone(), self.proxy.clone(), spec, now_ms),
             notification,
             context,
             message: Message::for_channel(spec, notification, context),
         };
-        let outcome = match Box::pin(channels::send(&channel, &job, &mut state)).await {
-            Ok(()) => descriptor(&channel).success(),
+        let outcome = match Box::pin(channels::send(spec, &job, &mut state)).await {
+            Ok(()) => descriptor(spec).success(),
             Err(failure) => failure,
         };
         if outcome.is_success() {
@@ -109,7 +108,7 @@ impl Sender {
 
 /// Returns the part of a stored state that is valid for an attempt on this channel.
 pub(crate) fn initial_state(
-    spec: &ChannelSpec,
+    spec: &Channel,
     notification: &Notification,
     state: &ChannelState,
 ) -> ChannelState {
@@ -129,8 +128,14 @@ pub(crate) fn initial_state(
 }
 
 /// Returns a hash of the settings that determine where stored message IDs are valid.
-fn destination(spec: &ChannelSpec) -> String {
-    let scope = descriptor(&spec.into()).message_id_scope();
-    let identity = format!("{} {scope}", spec.channel_type());
+fn destination(spec: &Channel) -> String {
+    let scope = descriptor(spec).message_id_scope();
+    // The stored states of Google Chat channels have the hash of a text that starts with `slack`.
+    let service = if spec.service() == Service::GoogleChat {
+        Service::Slack
+    } else {
+        spec.service()
+    };
+    let identity = format!("{service} {scope}");
     STANDARD_NO_PAD.encode(&digest(&SHA256, identity.as_bytes()).as_ref()[..6])
 }

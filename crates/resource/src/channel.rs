@@ -8,7 +8,6 @@ pub(crate) mod email;
 pub(crate) mod google_chat;
 mod ntfy;
 mod pagerduty;
-mod released;
 mod secrets;
 mod slack;
 mod teams;
@@ -19,7 +18,7 @@ mod webhook;
 use model::fields;
 use model::monitor::{FieldError, Secret};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
 pub use self::alertmanager::AlertmanagerSpec;
@@ -28,7 +27,6 @@ pub use self::email::EmailSpec;
 use self::google_chat::GoogleChatSpec;
 pub use self::ntfy::NtfySpec;
 pub use self::pagerduty::PagerDutySpec;
-pub use self::released::{ChannelSpec, ChannelType};
 pub use self::slack::SlackSpec;
 pub use self::teams::TeamsSpec;
 pub use self::telegram::TelegramSpec;
@@ -179,7 +177,7 @@ impl Channel {
     }
 
     /// Reads the fields of a channel. Serde's tagged enums would lose the path of an invalid field.
-    fn decode(mut map: Map<String, Value>) -> Result<Self, FieldError> {
+    pub(crate) fn decode(mut map: Map<String, Value>) -> Result<Self, FieldError> {
         let types: Vec<&str> = Service::ALL.iter().map(|kind| kind.as_str()).collect();
         let Some(Value::String(word)) = map.remove("type") else {
             let detail = format!("is required; use one of: {}", types.join(", "));
@@ -224,6 +222,14 @@ impl Channel {
             *secret = Secret::new(secret.expose().trim());
         }
         Ok(spec)
+    }
+}
+
+impl<'de> Deserialize<'de> for Channel {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        Self::decode(Map::deserialize(input)?).map_err(|error| {
+            serde::de::Error::custom(format!("{}: {}", error.pointer, error.detail))
+        })
     }
 }
 

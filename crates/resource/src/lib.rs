@@ -20,8 +20,8 @@ pub use channel::email::options::{MailOptions, OAuthClient};
 pub use channel::google_chat::GoogleChatSpec;
 pub use channel::telegram::telegram_chat;
 pub use channel::{
-    AlertmanagerSpec, Channel, ChannelSpec, ChannelType, DiscordSpec, EmailSpec, NtfySpec,
-    PagerDutySpec, Service, SlackSpec, TeamsSpec, TelegramSpec, WebhookSpec,
+    AlertmanagerSpec, Channel, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec, Service, SlackSpec,
+    TeamsSpec, TelegramSpec, WebhookSpec,
 };
 pub use file::{
     Definition, FullDefinition, KEEP_MONITORS, parse_definitions, parse_for_apply,

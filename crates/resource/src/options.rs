@@ -80,9 +80,7 @@ impl Options {
         if options.ack_links
             && let Spec::Channel(channel) = &spec
         {
-            Channel::from(channel)
-                .service()
-                .check_ack_links(&mut checks);
+            channel.service().check_ack_links(&mut checks);
         }
         if let Some(Err(problem)) = options
             .time_zone

@@ -271,9 +271,9 @@ impl ResourceSet {
             problems.extend(channel.keep_secrets(stored).err().unwrap_or_default());
             // A stored channel may still deliver, so an unchanged file must still apply.
             if stored == Some(&*channel) {
-                warnings.extend(Channel::from(&*channel).retirement());
+                warnings.extend(channel.retirement());
             } else {
-                problems.extend(Channel::from(&*channel).retirement());
+                problems.extend(channel.retirement());
             }
         }
         if !problems.is_empty() {

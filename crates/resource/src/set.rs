@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{ChannelSpec, Kind, RouteSpec, SloSpec, Spec, StatusPageSpec};
+use crate::{Channel, Kind, RouteSpec, SloSpec, Spec, StatusPageSpec};
 
 /// A stored resource.
 #[derive(Debug, Clone, PartialEq)]
@@ -57,7 +57,7 @@ impl<T> Resource<T> {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ResourceSet {
     /// The notification channels.
-    pub channels: BTreeMap<String, Arc<Resource<ChannelSpec>>>,
+    pub channels: BTreeMap<String, Arc<Resource<Channel>>>,
     /// The notification routes.
     pub routes: BTreeMap<String, Arc<Resource<RouteSpec>>>,
     /// The service level objectives.

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::checks::{is_name, with_pointers};
-use crate::{ChannelSpec, RouteSpec, SloSpec, StatusPageSpec};
+use crate::{Channel, RouteSpec, SloSpec, StatusPageSpec};
 
 model::closed_words! {
     /// A kind of resource. A kind can refer only to the kinds before it.
@@ -90,7 +90,7 @@ impl Kind {
 #[serde(untagged)]
 pub enum Spec {
     /// A notification channel.
-    Channel(ChannelSpec),
+    Channel(Channel),
     /// A notification route.
     Route(RouteSpec),
     /// A service level objective.
@@ -117,7 +117,7 @@ impl Spec {
             return Err(FieldError::new("", "must be a map of fields"));
         };
         let spec = match kind {
-            Kind::Channel => return ChannelSpec::decode(map).map(Self::Channel),
+            Kind::Channel => return Channel::decode(map).map(Self::Channel),
             Kind::Route => fields::read(map.into()).map(Self::Route),
             Kind::Slo => fields::read(map.into()).map(Self::Slo),
             Kind::StatusPage => fields::read(map.into())

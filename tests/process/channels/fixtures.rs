@@ -7,7 +7,6 @@ use api_types::Time;
 use api_types::incidents::{Incident, IncidentState};
 use dial::{AddressPolicy, Dialer, DialerOptions, TlsOptions};
 use notify::{Change, ChannelState, Event, Notification, Outcome, Sender};
-use resource::ChannelSpec;
 use serde_json::{Value, json};
 use support::wait;
 use testbed::receivers::{Receiver, Service};
@@ -136,7 +135,7 @@ pub(super) fn test() -> Notification {
 
 /// A channel and the state of one incident on it.
 pub(super) struct Channel {
-    pub(super) spec: ChannelSpec,
+    pub(super) spec: resource::Channel,
     sender: Sender,
     state: ChannelState,
 }
@@ -193,11 +192,7 @@ impl Channel {
 
     pub(super) async fn deliver(&mut self, notification: &Notification) {
         let outcome = self.send(notification).await;
-        assert!(
-            outcome.is_success(),
-            "{}: {outcome:?}",
-            self.spec.channel_type()
-        );
+        assert!(outcome.is_success(), "{}: {outcome:?}", self.spec.service());
     }
 }
 

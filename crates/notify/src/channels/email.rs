@@ -62,7 +62,7 @@ impl Descriptor for EmailSpec {
         Move {
             // The previous mail server may have accepted the mails and lost them.
             is_new: after.iter().any(|to| !before.contains(to)) || host(self) != host(new),
-            former: (!to.is_empty()).then(|| Channel::Email(Self { to, ..new.clone() }).into()),
+            former: (!to.is_empty()).then(|| Channel::Email(Self { to, ..new.clone() })),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api_types::Time;
 use api_types::deliveries::DeliveryState;
-use resource::{ChannelSpec, Resource};
+use resource::{Channel, Resource};
 
 use super::deliveries::format_id;
 use super::lifecycle::OFFER_INTERVAL;
@@ -23,7 +23,7 @@ use crate::{Attempt, ChannelState, Event, Notification, Outcome, retry_delay};
 pub struct Dispatch {
     /// The channel as it is configured now. For a resolution to a destination that the channel had
     /// before it was changed or deleted, these are the former settings.
-    pub channel: Arc<Resource<ChannelSpec>>,
+    pub channel: Arc<Resource<Channel>>,
     /// The message.
     pub notification: Arc<Notification>,
     /// The service's identifiers for the earlier messages about the same incident.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api_types::incidents::Incident;
-use resource::{ChannelType, IncidentSeverity, ResourceSet, RouteEvent, RouteSpec};
+use resource::{IncidentSeverity, ResourceSet, RouteEvent, RouteSpec, Service};
 
 use super::Outbox;
 use super::routing::{Audience, silenced_members};
@@ -44,7 +44,7 @@ pub(super) fn has_quiet_warnings(resources: &ResourceSet, channel: &str) -> bool
 
 fn is_pagerduty(resources: &ResourceSet, channel: &str) -> bool {
     let channel = resources.channels.get(channel);
-    channel.is_some_and(|it| it.spec.channel_type() == ChannelType::PagerDuty)
+    channel.is_some_and(|it| it.spec.service() == Service::PagerDuty)
 }
 
 /// Returns the routes that apply while no route sends incidents. PagerDuty receives warnings only if
@@ -73,17 +73,16 @@ pub(super) fn default_channels(resources: &ResourceSet) -> Vec<String> {
         .filter(|route| !route.spec.events.contains(&RouteEvent::Incident))
         .flat_map(|route| &route.spec.channels)
         .collect();
-    let select = |is_exempt: fn(ChannelType) -> bool| -> Vec<String> {
+    let select = |is_exempt: fn(Service) -> bool| -> Vec<String> {
         let channels = resources.channels.iter();
         channels
-            .filter(|(name, it)| !dedicated.contains(name) || is_exempt(it.spec.channel_type()))
+            .filter(|(name, it)| !dedicated.contains(name) || is_exempt(it.spec.service()))
             .map(|(name, _)| name.clone())
             .collect()
     };
-    let mut channels =
-        select(|kind| matches!(kind, ChannelType::PagerDuty | ChannelType::Alertmanager));
+    let mut channels = select(|kind| matches!(kind, Service::PagerDuty | Service::Alertmanager));
     if channels.is_empty() {
-        channels = select(|kind| kind != ChannelType::Webhook);
+        channels = select(|kind| kind != Service::Webhook);
     }
     channels
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use api_types::deliveries::DeliveryState;
-use resource::{ChannelSpec, ChannelType, Resource};
+use resource::{Channel, Resource, Service};
 
 use super::queue::Queue;
 use super::storage::Key;
@@ -88,7 +88,7 @@ impl Outbox {
     }
 
     /// Creates a queue for a former destination, if it may hold an alert.
-    fn retire(&mut self, former: &Resource<ChannelSpec>, reason: Ending, now: Ms) {
+    fn retire(&mut self, former: &Resource<Channel>, reason: Ending, now: Ms) {
         let (name, sequence) = (&former.name, self.next_sequence(now));
         let (key, mut is_needed) = (format!("{name}#{sequence:x}"), false);
         for id in self.tracked_incidents() {
@@ -141,7 +141,7 @@ impl Outbox {
 
     /// Hands the alerts of a former destination to a channel that reaches it, as after a rename or
     /// an edit that was undone. Their resolutions would otherwise close that channel's alerts.
-    fn adopt(&mut self, former: &str, channel: &Resource<ChannelSpec>, now: Ms) {
+    fn adopt(&mut self, former: &str, channel: &Resource<Channel>, now: Ms) {
         let name = &channel.name;
         for id in self.tracked_incidents() {
             let Some(tracked) = self.tracked.get_mut(&id) else {
@@ -150,7 +150,7 @@ impl Outbox {
             let is_in_use = |it: &Thread| it.is_open || it.may_be_held();
             let has_own = tracked.threads.get(name).is_some_and(is_in_use);
             // PagerDuty keeps the alerts of two channels apart.
-            let is_separate = has_own && channel.spec.channel_type() == ChannelType::PagerDuty;
+            let is_separate = has_own && channel.spec.service() == Service::PagerDuty;
             if is_separate || !tracked.threads.contains_key(former) {
                 continue;
             }

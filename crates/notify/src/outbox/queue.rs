@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use api_types::deliveries::ChannelState;
-use resource::{ChannelSpec, Resource};
+use resource::{Channel, Resource};
 use serde::{Deserialize, Serialize};
 
 use super::reports::ChannelStats;
@@ -21,7 +21,7 @@ const DIGEST_DELAY: Ms = 10_000;
 /// Identifies a channel's configuration: its creation time and generation.
 pub(super) type Version = (u64, u64);
 
-pub(super) fn version(channel: &Resource<ChannelSpec>) -> Version {
+pub(super) fn version(channel: &Resource<Channel>) -> Version {
     (channel.created_at_ms, channel.generation)
 }
 
@@ -108,7 +108,7 @@ impl Digest {
 #[derive(Debug)]
 pub(super) struct Queue {
     /// The settings with which the deliveries are sent.
-    pub(super) channel: Arc<Resource<ChannelSpec>>,
+    pub(super) channel: Arc<Resource<Channel>>,
     pub(super) capabilities: Capabilities,
     pub(super) pacing: Pacing,
     pub(super) health: Health,
@@ -127,7 +127,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(channel: &Arc<Resource<ChannelSpec>>) -> Self {
+    pub(super) fn new(channel: &Arc<Resource<Channel>>) -> Self {
         Self {
             channel: Arc::clone(channel),
             capabilities: Capabilities::of(&channel.spec),
@@ -149,7 +149,7 @@ impl Queue {
     }
 
     /// Applies a channel's configuration. Returns `true` if it has changed.
-    pub(super) fn update(&mut self, channel: &Arc<Resource<ChannelSpec>>) -> bool {
+    pub(super) fn update(&mut self, channel: &Arc<Resource<Channel>>) -> bool {
         self.channel = Arc::clone(channel);
         let has_changed = self.health.version != version(channel);
         if has_changed {

@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::Lenient;
 use api_types::incidents::{Incident, IncidentKind};
 use assessment::WHOLE_MESH;
-use resource::{
-    Channel, ChannelType, IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec,
-};
+use resource::{IncidentSeverity, Repeat, ResourceSet, RouteEvent, RouteMatch, RouteSpec, Service};
 
 use super::default_routes::{
     default_channels, default_routes, has_quiet_warnings, sends_incidents,
@@ -86,11 +84,8 @@ pub(super) fn incident_channels(resources: &ResourceSet) -> BTreeMap<String, boo
     let mut channels = BTreeMap::new();
     for (_, route) in incident_routes(resources) {
         for (_, name) in route.channel_references() {
-            let kind = resources
-                .channels
-                .get(name)
-                .map(|it| it.spec.channel_type());
-            let is_pager = kind == Some(ChannelType::PagerDuty)
+            let kind = resources.channels.get(name).map(|it| it.spec.service());
+            let is_pager = kind == Some(Service::PagerDuty)
                 || route.matcher.min_severity == IncidentSeverity::Critical
                 || !route.channels.contains(name);
             *channels.entry(name.clone()).or_insert(true) &= is_pager;
@@ -166,7 +161,7 @@ pub(crate) fn silent_matchers(resources: &ResourceSet) -> impl Iterator<Item = &
 pub(crate) fn fallback_channels(resources: &ResourceSet) -> Vec<String> {
     let channels = resources.channels.iter();
     let for_people: Vec<String> = channels
-        .filter(|(_, channel)| Channel::from(&channel.spec).service().is_for_people())
+        .filter(|(_, channel)| channel.spec.service().is_for_people())
         .map(|(name, _)| name.clone())
         .collect();
     if for_people.is_empty() {

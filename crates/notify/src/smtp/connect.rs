@@ -189,8 +189,8 @@ mod tests {
         let url = Url::parse(&format!("smtp://{local}")).unwrap();
         let spec = json!({ "type": "email", "url": url, "from": "a@example.com", "to": [] });
         let dialer = Dialer::new(DialerOptions::default()).unwrap();
-        let spec: resource::ChannelSpec = serde_json::from_value(spec).unwrap();
-        let transport = Transport::new(dialer, None, &(&spec).into(), 0);
+        let spec: resource::Channel = serde_json::from_value(spec).unwrap();
+        let transport = Transport::new(dialer, None, &spec, 0);
         let client = Client::new(transport, &"a@example.com".parse().unwrap(), false);
         let conversation = ["EHLO example.com", "STARTTLS", "EHLO example.com"];
         // The socket always leads to the local listener. Only the reported address differs.

@@ -16,7 +16,11 @@ impl Channel {
     }
 
     /// Replaces each redaction marker with the secret that `stored` has in the same field.
-    pub(super) fn keep_secrets(&mut self, stored: Option<&Self>) -> Result<(), Vec<FieldError>> {
+    ///
+    /// # Errors
+    /// Returns an error for each marker that has no stored secret. Also fails if the channel would
+    /// send the secrets somewhere else, because a user who can edit a channel may not read them.
+    pub fn keep_secrets(&mut self, stored: Option<&Self>) -> Result<(), Vec<FieldError>> {
         let moved = stored.and_then(|stored| self.changed_destination(stored));
         let stored = stored.map(Self::secrets).unwrap_or_default();
         restore_secrets(self.settings_mut().secrets_mut(), stored, moved)

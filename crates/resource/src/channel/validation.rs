@@ -11,7 +11,10 @@ const MAX_URL_BYTES: usize = 2048;
 const MAX_TOKEN_BYTES: usize = 512;
 
 impl Channel {
-    pub(super) fn problems(&self) -> Vec<FieldError> {
+    /// Validates the field values and returns all errors. The marker `(hidden)` is a valid secret,
+    /// which [`Self::keep_secrets`] replaces.
+    #[must_use]
+    pub fn problems(&self) -> Vec<FieldError> {
         let mut checks = Checks::default();
         self.settings().validate(&mut checks);
         // The base URL is not a secret, so it must not be able to hold one.

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use crate::{ChannelSpec, ChannelType, Kind, Spec};
+use crate::{Channel, Kind, Service, Spec};
 
 /// The example secret of the Standard Webhooks libraries, which has 24 bytes.
 const WHSEC: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
@@ -22,10 +22,11 @@ fn channels() -> Vec<Value> {
         }),
         json!({ "type": "webhook", "url": URL, "secrets": [WHSEC] }),
         json!({ "type": "alertmanager", "urls": [URL, "http://127.0.0.1:9/2/s3cret"] }),
+        json!({ "type": "google_chat", "url": URL }),
     ]
 }
 
-fn channel(value: Value) -> ChannelSpec {
+fn channel(value: Value) -> Channel {
     serde_json::from_value(value).unwrap()
 }
 
@@ -45,10 +46,10 @@ fn every_channel_type_round_trips_and_hides_its_secrets() {
         assert_eq!(edited.problems(), []);
         edited.keep_secrets(Some(&stored)).unwrap();
         assert_eq!(edited, stored);
-        types.push(stored.channel_type());
+        types.push(stored.service());
     }
     types.dedup();
-    assert_eq!(types, ChannelType::ALL);
+    assert_eq!(types, Service::ALL);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::extract::DefaultBodyLimit;
 use axum::handler::Handler as _;
 use http::StatusCode;
-use resource::{ChannelSpec, Kind, RouteSpec, SloSpec, StatusPageSpec};
+use resource::{Channel, Kind, RouteSpec, SloSpec, StatusPageSpec};
 use schemars::JsonSchema;
 
 use super::{CREATED, DRY_RUN, FULL, NO_CONTENT, OK, OUTDATED, text};
@@ -19,7 +19,7 @@ use crate::api::policy::Restriction::{AllMonitors, CheckedByHandler};
 use crate::api::resources::{self, batch};
 
 pub(super) fn operations() -> Vec<Operation> {
-    let mut all = Vec::from(of_kind::<ChannelSpec, StoredChannels>(
+    let mut all = Vec::from(of_kind::<Channel, StoredChannels>(
         Kind::Channel,
         "/api/v1/channels/{id}",
         ["listChannels", "getChannel"],

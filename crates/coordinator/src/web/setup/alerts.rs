@@ -3,7 +3,7 @@
 use api_types::resources::{Resource, StoredChannels, StoredRoutes};
 use axum::Extension;
 use pages::{Input, Item};
-use resource::{Channel, ChannelSpec, RouteSpec};
+use resource::{Channel, RouteSpec};
 use serde_json::{Value, json};
 
 use super::{ALERTS, coverage, items, typed};
@@ -109,8 +109,8 @@ fn item<S>(
     )
 }
 
-fn channel_item(visit: &Visit, channel: &Resource<ChannelSpec>, unused: &[String]) -> Item {
-    let service = |spec: &ChannelSpec| Channel::from(spec).service().to_string();
+fn channel_item(visit: &Visit, channel: &Resource<Channel>, unused: &[String]) -> Item {
+    let service = |spec: &Channel| spec.service().to_string();
     let (name, mut description, mut links) = item(visit, "channels", channel, service);
 
     if unused.contains(&name) {

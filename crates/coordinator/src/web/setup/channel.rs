@@ -9,7 +9,7 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use pages::{Field, Input};
-use resource::{Channel, ChannelSpec, Options, RouteEvent, Service};
+use resource::{Channel, Options, RouteEvent, Service};
 use serde_json::{Value, json};
 
 use self::types::{Description, PARTS, describe};
@@ -40,7 +40,7 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
 }
 
 async fn open<'a>(visit: &'a Visit, name: &str) -> Result<(Form<'a>, Value), Failure> {
-    let values = |spec: &ChannelSpec, options: &Options| {
+    let values = |spec: &Channel, options: &Options| {
         let shown = PARTS.iter().filter(|it| !it.is_secret).map(|it| it.name);
         typed_fields(
             &options.added_to(json!(spec)),
@@ -94,7 +94,7 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
 }
 
 async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> Page {
-    let old = spec_of::<ChannelSpec>(stored)?.map(|it| it.0);
+    let old = spec_of::<Channel>(stored)?.map(|it| it.0);
     let all = Vec::from_iter(
         Service::ALL
             .iter()
@@ -150,8 +150,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
         .get("type")
         .parse::<Service>()
         .map_err(|_| Failure::field("/type", "Choose one of the options."))?;
-    let old =
-        spec_of::<ChannelSpec>(stored)?.filter(|(spec, _)| Channel::from(spec).service() == kind);
+    let old = spec_of::<Channel>(stored)?.filter(|(spec, _)| spec.service() == kind);
     let (old, mut options) = old
         .map(|(spec, options)| (Some(spec), options))
         .unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::num::NonZeroU16;
 
 use pages::Input;
-use resource::{ChannelSpec, MailOptions};
+use resource::{Channel, MailOptions};
 use serde_json::Value;
 use url::{Host, Position, Url, form_urlencoded};
 
@@ -70,7 +70,7 @@ fn stored_url(form: &Form<'_>, stored: &Value) -> Option<Url> {
     }
     let resources = form.visit.state().resources.snapshot();
     let channel = resources.channels.get(stored["id"].as_str()?)?;
-    let ChannelSpec::Email(spec) = &channel.spec else {
+    let Channel::Email(spec) = &channel.spec else {
         return None;
     };
     if stored["generation"] != channel.generation {

@@ -1,7 +1,7 @@
 //! The fields of each type of channel.
 
 use pages::{Field, Input};
-use resource::{ChannelSpec, Service};
+use resource::{Channel, Service};
 use serde_json::Value;
 
 use crate::web::form::field;
@@ -105,8 +105,8 @@ impl Description {
 }
 
 /// Describes a type. A `stored` Slack channel may use an app instead of a webhook.
-pub(super) fn describe(kind: Service, stored: Option<&ChannelSpec>) -> Description {
-    let is_app = matches!(stored, Some(ChannelSpec::Slack(it)) if it.token.is_some());
+pub(super) fn describe(kind: Service, stored: Option<&Channel>) -> Description {
+    let is_app = matches!(stored, Some(Channel::Slack(it)) if it.token.is_some());
     let (label, required, optional, is_for_people): (_, &[Part], &[Part], _) = match kind {
         Service::Slack if is_app => ("Slack", &[TOKEN, CHANNEL], &[], true),
         Service::Slack => ("Slack", &[URL], &[], true),
