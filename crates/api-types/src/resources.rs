@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 
 use model::MonitorId;
 use model::monitor::FieldChange;
-use resource::{Channel, Kind, RouteSpec, SloSpec, StatusPageSpec, take_options};
+use resource::{Channel, Kind, RouteSpec, SloSpec, StatusPageSpec};
 use schemars::JsonSchema;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::monitors::{ManagedBy, PutChange};
@@ -21,7 +20,6 @@ pub const APPLY_PATH: &str = "/api/v1/apply/resources";
 
 /// A stored channel, route, SLO or status page.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(bound(deserialize = "S: Deserialize<'de>"))]
 #[schemars(rename = "Stored{S}")]
 pub struct Resource<S = Value> {
     /// Name of the resource, which is also its ID.
@@ -29,7 +27,6 @@ pub struct Resource<S = Value> {
     /// Version of the spec. It increases whenever the spec changes.
     pub generation: u64,
     /// Configuration of the resource, with secrets redacted.
-    #[serde(deserialize_with = "known_fields")]
     pub spec: S,
     /// Where the resource is defined.
     pub managed_by: Lenient<ManagedBy>,
@@ -43,17 +40,6 @@ pub struct Resource<S = Value> {
     /// What the request would have done. Present only in a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<Lenient<PutChange>>,
-}
-
-/// Decodes a spec, without the fields that `S` cannot hold.
-fn known_fields<'de, D: Deserializer<'de>, S: Deserialize<'de>>(from: D) -> Result<S, D::Error> {
-    let mut spec = Value::deserialize(from)?;
-    S::deserialize(spec.clone()).or_else(|_| {
-        for &kind in Kind::ALL {
-            take_options(kind, &mut spec);
-        }
-        S::deserialize(spec).map_err(D::Error::custom)
-    })
 }
 
 macro_rules! list {
@@ -157,22 +143,4 @@ pub struct ResourceFailure {
     pub id: String,
     /// The error that a request for this resource alone would have returned.
     pub problem: Problem,
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{from_value, json};
-
-    use super::*;
-
-    #[test]
-    fn a_released_spec_type_decodes_a_resource_with_options() {
-        let spec = json!({ "type": "slack", "url": "(hidden)", "ack_links": true });
-        let body = json!({ "id": "ops", "generation": 1, "managed_by": "api", "spec": spec });
-        assert_eq!(from_value::<Resource>(body.clone()).unwrap().spec, spec);
-        assert!(matches!(
-            from_value::<Resource<Channel>>(body).unwrap().spec,
-            Channel::Slack(_)
-        ));
-    }
 }

@@ -8,7 +8,7 @@ use api_types::monitors::Monitor;
 use api_types::resources::Resource;
 use model::file::Format;
 use model::{HIDDEN, MonitorId, MonitorSpec, UrlSecrets, hidden_url_fields, without_defaults};
-use resource::{KEEP_MONITORS, Kind, Spec, take_options};
+use resource::{KEEP_MONITORS, Kind, Spec};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -124,9 +124,8 @@ impl Definitions {
 
     /// Adds a channel, a route, an SLO or a status page. Returns its fields as they are written.
     pub(crate) fn add_resource(&mut self, kind: Kind, one: &Resource) -> Result<Value, String> {
-        let (id, mut fields, mut bare) = (&one.id, one.spec.clone(), one.spec.clone());
-        take_options(kind, &mut bare);
-        let spec = Spec::decode(kind, bare).map_err(|_| {
+        let (id, mut fields) = (&one.id, one.spec.clone());
+        let spec = Spec::decode(kind, fields.clone()).map_err(|_| {
             format!("{kind}/{id} has settings that this version does not know; upgrade parallax")
         })?;
         escape(&mut fields);

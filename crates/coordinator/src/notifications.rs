@@ -113,7 +113,6 @@ impl Notifier {
         let mut resources = resources.subscribe();
         let mut pager = Pager::new(Arc::clone(&resources.borrow_and_update()), link_base);
         set_unreadable_channels(&mut pager.outbox, unreadable);
-        Timing::of(&mut pager.outbox).weekly_routes = weekly_routes(&definitions);
         storage::restore(store, &mut pager.outbox, unix_ms(wall)).await?;
         Ok(Self {
             ack_links,
@@ -211,10 +210,9 @@ impl Notifier {
     }
 
     fn set_time_zone(&self, dispatch: &mut Dispatch) {
-        let options = self
-            .definitions
-            .options(resource::Kind::Channel, &dispatch.channel.name);
-        if let Some(zone) = &options.time_zone {
+        let resources = self.definitions.snapshot();
+        let channel = resources.channels.get(&dispatch.channel.name);
+        if let Some(zone) = channel.and_then(|channel| channel.spec.time_zone()) {
             set_time_zone(dispatch, zone);
         }
     }
@@ -260,7 +258,6 @@ impl Notifier {
 
         if state.resources.has_changed().unwrap_or_default() {
             let resources = Arc::clone(&state.resources.borrow_and_update());
-            Timing::of(&mut state.pager.outbox).weekly_routes = weekly_routes(&self.definitions);
             state.pager.handle_resources(resources, self.now());
         }
         state
@@ -269,21 +266,6 @@ impl Notifier {
     fn now(&self) -> u64 {
         self.clock.wall_at(Instant::now().into_std())
     }
-}
-
-fn weekly_routes(definitions: &Resources) -> std::collections::BTreeSet<String> {
-    let is_weekly = |name: &&String| {
-        definitions
-            .options(resource::Kind::Route, name)
-            .weekly_reminder
-    };
-    definitions
-        .snapshot()
-        .routes
-        .keys()
-        .filter(is_weekly)
-        .cloned()
-        .collect()
 }
 
 /// Makes one attempt. Signatures and expiry times need the wall clock.

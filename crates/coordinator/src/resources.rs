@@ -13,9 +13,7 @@ use std::sync::Arc;
 
 use model::MonitorId;
 use parking_lot::RwLock;
-use resource::{
-    Action, Batch, Context, Effect, Kind, OptionSet, Options, Rejection, ResourceSet, Spec,
-};
+use resource::{Action, Batch, Context, Effect, Kind, Rejection, ResourceSet, Spec};
 use store::{DynStore, Store as _, StoreError};
 use tokio::sync::watch;
 
@@ -26,7 +24,6 @@ use crate::base::sync::WriteLock;
 #[derive(Debug, Default)]
 pub(crate) struct Resources {
     current: watch::Sender<Arc<ResourceSet>>,
-    options: RwLock<OptionSet>,
     unreadable: RwLock<Vec<(Kind, String)>>,
     writes: WriteLock,
     /// Whether a monitors directory is configured.
@@ -35,8 +32,6 @@ pub(crate) struct Resources {
 
 /// How a batch is applied.
 pub(crate) struct ApplyOptions<'a> {
-    /// The options of the resources in the batch.
-    pub(crate) given: OptionSet,
     /// Report the effect without changing anything.
     pub(crate) dry_run: bool,
     /// Monitors that count as existing even if they are not stored yet.
@@ -59,10 +54,9 @@ pub(crate) enum ApplyError {
 impl Resources {
     /// Loads the stored resources.
     pub(crate) async fn open(store: &DynStore, has_directory: bool) -> Result<Self, StoreError> {
-        let (set, options, unreadable) = storage::load(store).await?;
+        let (set, unreadable) = storage::load(store).await?;
         Ok(Self {
             current: watch::Sender::new(Arc::new(set)),
-            options: RwLock::new(options),
             unreadable: RwLock::new(unreadable),
             writes: WriteLock::default(),
             has_directory,
@@ -72,11 +66,6 @@ impl Resources {
     /// Returns the current resources, including their secrets.
     pub(crate) fn snapshot(&self) -> Arc<ResourceSet> {
         self.current.borrow().clone()
-    }
-
-    /// Returns the options of a resource. They are at least as recent as an earlier snapshot.
-    pub(crate) fn options(&self, kind: Kind, name: &str) -> Arc<Options> {
-        self.options.read().get(kind, name)
     }
 
     /// Returns the stored resources that cannot be decoded. They are not deleted, so their state must be
@@ -121,11 +110,7 @@ impl Resources {
         };
         let before = self.snapshot();
         let plan = before.plan(batch, &context);
-        let (mut after, mut effects) = plan.map_err(ApplyError::Rejected)?;
-        let planned = self
-            .options
-            .read()
-            .plan(&options.given, &before, &mut after, &mut effects);
+        let (after, mut effects) = plan.map_err(ApplyError::Rejected)?;
         for effect in &mut effects {
             if let Spec::StatusPage(page) = &effect.resource.spec
                 && let Some(old) = before.status_pages.get(&effect.resource.name)
@@ -138,8 +123,7 @@ impl Resources {
         let after = Arc::new(after);
         let is_change = |effect: &Effect| effect.action != Action::Unchanged;
         if !options.dry_run && effects.iter().any(is_change) {
-            storage::save(store, &effects, &planned).await?;
-            *self.options.write() = planned;
+            storage::save(store, &effects).await?;
             self.current.send_replace(Arc::clone(&after));
             self.unreadable
                 .write()

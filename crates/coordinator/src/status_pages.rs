@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use api_types::incidents::Incident;
 use parking_lot::Mutex;
-use resource::{Kind, Logo, Resource, StatusPageSpec};
+use resource::{Logo, Resource, StatusPageSpec};
 use status_page::{ACKNOWLEDGED, Extras, Page, Timelines, View, may_show, revised};
 use store::{DynStore, StoreError};
 use tokio::time::Instant;
@@ -220,12 +220,6 @@ impl StatusPages {
         refresh.await.ok()?
     }
 
-    /// Returns the origins that may embed a page.
-    pub(crate) fn frame_ancestors(&self, page: &Spec) -> Vec<String> {
-        let options = self.sources.resources.options(Kind::StatusPage, &page.name);
-        options.frame_ancestors.clone()
-    }
-
     /// Returns the cache of `page`, which is empty if its spec has changed.
     fn cache(&self, page: &Spec) -> SharedCache {
         let mut caches = self.caches.lock();
@@ -286,8 +280,7 @@ impl StatusPages {
         let spec = &page.spec;
         let mut public = view.page(&page.name, incidents);
         public.url = self.published_url(page);
-        let options = self.sources.resources.options(Kind::StatusPage, &page.name);
-        let mut extras = current::extras(&self.sources, spec, &options, &public);
+        let mut extras = current::extras(&self.sources, spec, &public);
         extras.revised = revised(&public.incidents, incidents.unwrap_or_default());
         extras.unobserved = view.unobserved(&public.incidents);
         public.maintenance = current::maintenance(&self.sources, spec, &public, &mut extras).await;
@@ -337,8 +330,8 @@ impl StatusPages {
                 component.days = view.days(spec);
                 tokio::task::yield_now().await;
             }
-            let options = self.sources.resources.options(Kind::StatusPage, &page.name);
-            let logo = options
+            let logo = page
+                .spec
                 .logo
                 .as_deref()
                 .and_then(|it| Logo::from_url(it).ok());

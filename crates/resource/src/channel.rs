@@ -120,12 +120,6 @@ impl Service {
     pub const fn is_for_people(self) -> bool {
         !matches!(self, Self::PagerDuty | Self::Webhook | Self::Alertmanager)
     }
-
-    /// Adds an error if a channel of this type cannot have the option `ack_links`.
-    pub(crate) fn check_ack_links(self, checks: &mut Checks) {
-        let detail = "applies only to chat, ntfy and email channels; remove it";
-        checks.require(self.is_for_people(), "/ack_links", detail);
-    }
 }
 
 impl Channel {
@@ -143,6 +137,38 @@ impl Channel {
             Self::Webhook(_) => Service::Webhook,
             Self::Alertmanager(_) => Service::Alertmanager,
             Self::GoogleChat(_) => Service::GoogleChat,
+        }
+    }
+
+    /// Returns whether alerts have a link that acknowledges them without a login.
+    #[must_use]
+    pub const fn has_ack_links(&self) -> bool {
+        match self {
+            Self::Slack(SlackSpec { ack_links, .. })
+            | Self::Teams(TeamsSpec { ack_links, .. })
+            | Self::Discord(DiscordSpec { ack_links, .. })
+            | Self::Telegram(TelegramSpec { ack_links, .. })
+            | Self::Ntfy(NtfySpec { ack_links, .. })
+            | Self::Email(EmailSpec { ack_links, .. })
+            | Self::GoogleChat(GoogleChatSpec { ack_links, .. }) => *ack_links,
+            Self::PagerDuty(_) | Self::Webhook(_) | Self::Alertmanager(_) => false,
+        }
+    }
+
+    /// Returns the zone of the times in the channel's messages, if it has one.
+    #[must_use]
+    pub fn time_zone(&self) -> Option<&str> {
+        match self {
+            Self::Slack(SlackSpec { time_zone, .. })
+            | Self::Teams(TeamsSpec { time_zone, .. })
+            | Self::Discord(DiscordSpec { time_zone, .. })
+            | Self::Telegram(TelegramSpec { time_zone, .. })
+            | Self::Ntfy(NtfySpec { time_zone, .. })
+            | Self::Email(EmailSpec { time_zone, .. })
+            | Self::GoogleChat(GoogleChatSpec { time_zone, .. })
+            | Self::PagerDuty(PagerDutySpec { time_zone, .. })
+            | Self::Webhook(WebhookSpec { time_zone, .. })
+            | Self::Alertmanager(AlertmanagerSpec { time_zone, .. }) => time_zone.as_deref(),
         }
     }
 
@@ -187,6 +213,13 @@ impl Channel {
             let hint = input::suggest::hint(&word, &types, "types");
             return Err(FieldError::new("/type", format!("unknown type; {hint}")));
         };
+        if !service.is_for_people()
+            && let Some(links) = map.remove("ack_links")
+            && !matches!(fields::read(links), Ok(None | Some(false)))
+        {
+            let detail = "applies only to chat, ntfy and email channels; remove it";
+            return Err(FieldError::new("/ack_links", detail));
+        }
         // A single recipient, secret or peer needs no list.
         for name in ["to", "secrets", "urls"] {
             if let Some(value) = map.get_mut(name).filter(|value| value.is_string()) {
@@ -208,14 +241,7 @@ impl Channel {
             Service::Alertmanager => fields::read(value).map(Self::Alertmanager),
             Service::GoogleChat => fields::read(value).map(Self::GoogleChat),
         };
-        let options: &[&str] = if service.is_for_people() {
-            &["ack_links", "time_zone"]
-        } else {
-            &["time_zone"]
-        };
-        let mut spec = spec
-            .map_err(|error| error.with_valid_fields(options))
-            .map_err(|error| field_error(&error))?;
+        let mut spec = spec.map_err(|error| field_error(&error))?;
 
         // Secrets that were read from a file or pasted often end with a newline.
         for (_, secret) in spec.settings_mut().secrets_mut() {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use model::file::{self, DefinitionFile, Problems, ReadEntry, SectionEntry, Skipped, Source};
 use model::monitor::FieldError;
 
-use crate::options::Options;
 use crate::{Kind, Spec};
 
 /// The top-level key of the monitors that `parallax apply` neither changes nor prunes.
@@ -22,19 +21,6 @@ pub struct Definition {
     pub spec: Spec,
 }
 
-/// A [`Definition`] with its options.
-#[derive(Debug, Clone, PartialEq)]
-pub struct FullDefinition {
-    /// The name of the file, escaped for display.
-    pub file: String,
-    /// The name of the resource.
-    pub name: String,
-    /// The validated spec.
-    pub spec: Spec,
-    /// The other fields.
-    pub options: Options,
-}
-
 /// Parses several files as one set. Returns their monitors, and their resources by kind and name.
 /// `variable` looks up the value of a variable.
 ///
@@ -44,21 +30,6 @@ pub fn parse_definitions(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<(DefinitionFile, Vec<Definition>), Problems> {
-    let (monitors, resources) = parse_with_options(sources, variable)?;
-    let released = |FullDefinition {
-                        file, name, spec, ..
-                    }| Definition { file, name, spec };
-    Ok((monitors, resources.into_iter().map(released).collect()))
-}
-
-/// Works like [`parse_definitions`], and keeps each resource's options.
-///
-/// # Errors
-/// Returns all problems found in any of the files.
-pub fn parse_with_options(
-    sources: &[Source<'_>],
-    variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
     let mut skipped = Vec::new();
     let (mut file, resources) = parse_for_apply(sources, variable, &mut |entry| {
         let why = if entry.section == KEEP_MONITORS {
@@ -76,7 +47,7 @@ pub fn parse_with_options(
     Ok((file, resources))
 }
 
-/// Works like [`parse_with_options`], and passes each entry of `maintenance` and [`KEEP_MONITORS`]
+/// Works like [`parse_definitions`], and passes each entry of `maintenance` and [`KEEP_MONITORS`]
 /// to `read_other`.
 ///
 /// # Errors
@@ -85,14 +56,14 @@ pub fn parse_for_apply(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
     read_other: &mut ReadEntry<'_>,
-) -> Result<(DefinitionFile, Vec<FullDefinition>), Problems> {
+) -> Result<(DefinitionFile, Vec<Definition>), Problems> {
     let keys = Vec::from_iter(
         Kind::ALL
             .iter()
             .map(|kind| kind.plural())
             .chain(["maintenance", KEEP_MONITORS]),
     );
-    let mut found = BTreeMap::<(Kind, String), FullDefinition>::new();
+    let mut found = BTreeMap::<(Kind, String), Definition>::new();
     let mut read = |entry: SectionEntry<'_>| {
         let kind = Kind::ALL.iter().find(|kind| kind.plural() == entry.section);
         let Some(&kind) = kind else {
@@ -106,18 +77,10 @@ pub fn parse_for_apply(
             let detail = format!("is also defined in {other}; give each {noun} a unique name");
             problems.push(FieldError::new("/name", detail));
         }
-        match Options::read(kind, entry.fields) {
-            Ok((spec, options)) if problems.is_empty() => {
+        match Spec::read(kind, entry.fields) {
+            Ok(spec) if problems.is_empty() => {
                 let name = key.1.clone();
-                found.insert(
-                    key,
-                    FullDefinition {
-                        file,
-                        name,
-                        spec,
-                        options,
-                    },
-                );
+                found.insert(key, Definition { file, name, spec });
                 Ok(())
             }
             result => {

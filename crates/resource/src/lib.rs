@@ -7,13 +7,14 @@ mod channel;
 mod checks;
 mod file;
 mod incident;
-mod options;
+mod logo;
 mod plan;
 mod route;
 mod set;
 mod slo;
 mod spec;
 mod status_page;
+mod stored;
 mod time_zone;
 
 pub use channel::email::options::{MailOptions, OAuthClient};
@@ -23,20 +24,17 @@ pub use channel::{
     AlertmanagerSpec, Channel, DiscordSpec, EmailSpec, NtfySpec, PagerDutySpec, Service, SlackSpec,
     TeamsSpec, TelegramSpec, WebhookSpec,
 };
-pub use file::{
-    Definition, FullDefinition, KEEP_MONITORS, parse_definitions, parse_for_apply,
-    parse_with_options,
-};
+pub use file::{Definition, KEEP_MONITORS, parse_definitions, parse_for_apply};
 pub use incident::{IncidentKind, IncidentSeverity};
+pub use logo::Logo;
 pub use model::monitor::{FieldError, Secret};
-pub use options::page::{ComponentOptions, Logo};
-pub use options::{OptionSet, Options, take_options};
 pub use plan::{Action, Batch, Context, Effect, Owner, Put, Reason, Rejection};
 pub use route::{Escalation, Repeat, RouteEvent, RouteMatch, RouteSpec};
 pub use set::{Resource, ResourceSet};
 pub use slo::{SloSpec, SloWindow};
 pub use spec::{Kind, Spec};
 pub use status_page::{ComponentSpec, StatusPageSpec};
+pub use stored::StoredSpec;
 pub use time_zone::time_zone;
 
 #[cfg(test)]

@@ -270,7 +270,10 @@ impl ResourceSet {
             let stored = self.channels.get(&put.name).map(|stored| &stored.spec);
             problems.extend(channel.keep_secrets(stored).err().unwrap_or_default());
             // A stored channel may still deliver, so an unchanged file must still apply.
-            if stored == Some(&*channel) {
+            let has_same_secrets = |stored: &Channel| {
+                stored.service() == channel.service() && stored.secrets() == channel.secrets()
+            };
+            if stored.is_some_and(has_same_secrets) {
                 warnings.extend(channel.retirement());
             } else {
                 problems.extend(channel.retirement());
@@ -373,6 +376,7 @@ fn changes(before: &Resource<Spec>, after: &Resource<Spec>) -> Vec<FieldChange> 
             });
         }
     }
+    crate::logo::hide_logo(&mut changes);
     changes.sort_by(|a, b| a.pointer.cmp(&b.pointer));
     changes
 }

@@ -20,7 +20,6 @@ const MIN_DELAY: Duration = Duration::from_secs(1);
 /// A rule that sends matching events to channels. All matching routes apply.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = crate::options::describe_weekly_reminder)]
 pub struct RouteSpec {
     /// The conditions that an event must meet. Default: none, so every event matches.
     #[serde(default, rename = "match")]
@@ -37,6 +36,9 @@ pub struct RouteSpec {
     /// More channels to notify if an incident stays unacknowledged. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub escalate: Option<Escalation>,
+    /// Whether an acknowledged incident gets a reminder after each week without a message. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub weekly_reminder: bool,
 }
 
 /// The conditions of a route. An event must meet all that are set.
@@ -156,6 +158,7 @@ impl RouteSpec {
             events: default_events(),
             repeat: Repeat::default(),
             escalate: None,
+            weekly_reminder: false,
         }
     }
 

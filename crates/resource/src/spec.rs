@@ -120,9 +120,7 @@ impl Spec {
             Kind::Channel => return Channel::decode(map).map(Self::Channel),
             Kind::Route => fields::read(map.into()).map(Self::Route),
             Kind::Slo => fields::read(map.into()).map(Self::Slo),
-            Kind::StatusPage => fields::read(map.into())
-                .map(Self::StatusPage)
-                .map_err(crate::options::page::suggest_options),
+            Kind::StatusPage => fields::read(map.into()).map(Self::StatusPage),
         };
         spec.map_err(|error| field_error(&error))
     }

@@ -22,7 +22,7 @@ use api_types::resources::ResourceOutcome;
 use clap::{ArgGroup, Args};
 use model::MonitorId;
 use model::file::{Problems, Skipped};
-use resource::FullDefinition;
+use resource::Definition;
 
 use super::probe::Progress;
 use super::route::is_uncovered;
@@ -178,7 +178,7 @@ struct Run<'a> {
     args: &'a ApplyArgs,
     variables: Variables,
     changes: Vec<Change>,
-    definitions: Vec<FullDefinition>,
+    definitions: Vec<Definition>,
     series: Vec<(String, Series)>,
     /// The monitors that `--prune` must not delete although the files do not define them.
     kept: BTreeSet<MonitorId>,

@@ -7,7 +7,7 @@ use api_types::resources::Resource;
 use clap::Args;
 use http::StatusCode;
 use model::file::{Format, Problems, Source};
-use resource::{Kind, parse_with_options};
+use resource::{Kind, parse_definitions};
 use serde_json::{Value, json};
 
 use super::editor::Session;
@@ -134,12 +134,12 @@ impl EditArgs {
                 .filter(|it| !it.is_empty() && !original.variables().contains(name))
         };
         let name = source.name;
-        let (file, resources) = parse_with_options(&[source], &variable)?;
+        let (file, resources) = parse_definitions(&[source], &variable)?;
         match &resources[..] {
             [one]
                 if file.monitors.is_empty() && one.spec.kind() == kind && one.name == self.name =>
             {
-                Ok(one.options.added_to(one.spec.to_json_with_secrets()))
+                Ok(one.spec.to_json_with_secrets())
             }
             _ => Err(Problems::of_file(
                 name,

@@ -157,7 +157,7 @@ async fn respond(
         Some(file) => send(
             file,
             files.built_at.elapsed(),
-            &public.pages.frame_ancestors(page),
+            &page.spec.frame_ancestors,
             request,
         ),
         None => not_found(),

@@ -13,9 +13,7 @@ use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, StatusCode, header};
 use model::monitor::FieldError;
-use resource::{
-    Action, Batch, Effect, Kind, OptionSet, Options, Put, Reason, Rejection, Resource, Spec,
-};
+use resource::{Action, Batch, Effect, Kind, Put, Reason, Rejection, Resource, Spec};
 use serde_json::{Map, Value, json};
 use store::Store as _;
 
@@ -65,8 +63,7 @@ pub(super) async fn list(
     });
     let (page, next_cursor) = listing.page(matching, |found| &found.name);
     let page = Vec::from_iter(page.into_iter().map(|found| {
-        let options = state.resources.options(kind, &found.name);
-        let mut listed = to_wire(found, &options);
+        let mut listed = to_wire(found);
         // The other warnings would have to read every monitor.
         if kind == Kind::Channel {
             listed.warnings = convert::field_errors(Vec::from_iter(for_channel(&set, &listed.id)));
@@ -108,7 +105,7 @@ pub(super) async fn show(
     }];
     warnings::add(&state, &caller, resources, BTreeMap::new(), &mut effects).await;
     let [effect] = effects;
-    let mut body = to_wire(effect.resource, &state.resources.options(kind, &name));
+    let mut body = to_wire(effect.resource);
     body.warnings = convert::field_errors(effect.warnings);
     Ok(respond(StatusCode::OK, body))
 }
@@ -124,9 +121,7 @@ pub(super) async fn put(
     Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, Problem> {
     let options = put_options(query, &headers)?;
-    let (spec, own) = Options::read(kind, fields.into()).map_err(Problem::fields)?;
-    let mut given = OptionSet::default();
-    given.insert(kind, &name, own.clone());
+    let spec = Spec::read(kind, fields.into()).map_err(Problem::fields)?;
     let put = Put {
         name,
         spec,
@@ -140,9 +135,9 @@ pub(super) async fn put(
         puts: vec![put],
         ..Batch::default()
     };
-    let effect = apply_one(&state, &caller, batch, given, options.dry_run).await?;
+    let effect = apply_one(&state, &caller, batch, options.dry_run).await?;
     let change = put_change(effect.action);
-    let mut body = to_wire(effect.resource, &own);
+    let mut body = to_wire(effect.resource);
     body.warnings = convert::field_errors(effect.warnings);
     let mut status = status_of(effect.action);
     if options.dry_run {
@@ -170,7 +165,7 @@ pub(super) async fn delete(
         delete: Some((kind, &name)),
         ..Batch::default()
     };
-    apply_one(&state, &caller, batch, OptionSet::default(), dry_run).await?;
+    apply_one(&state, &caller, batch, dry_run).await?;
     let mut response = StatusCode::NO_CONTENT.into_response();
     if dry_run {
         response.extensions_mut().insert(Unchanged);
@@ -183,11 +178,9 @@ async fn apply_one(
     state: &AppState,
     caller: &Caller,
     batch: Batch<'_>,
-    given: OptionSet,
     dry_run: bool,
 ) -> Result<Effect, Problem> {
     let options = ApplyOptions {
-        given,
         dry_run,
         assumed_monitors: BTreeSet::new(),
         may_change: &|spec| may_change(caller, spec),
@@ -212,7 +205,7 @@ const fn put_change(action: Action) -> Option<PutChange> {
     }
 }
 
-fn to_wire(resource: Resource<Spec>, options: &Options) -> wire::Resource {
+fn to_wire(resource: Resource<Spec>) -> wire::Resource {
     let managed_by = if resource.is_in_file {
         ManagedBy::File
     } else {
@@ -221,7 +214,7 @@ fn to_wire(resource: Resource<Spec>, options: &Options) -> wire::Resource {
     wire::Resource {
         id: resource.name,
         generation: resource.generation,
-        spec: options.added_to(json!(resource.spec)),
+        spec: json!(resource.spec),
         managed_by: managed_by.into(),
         source: resource.source,
         warnings: Vec::new(),

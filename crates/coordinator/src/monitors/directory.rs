@@ -15,7 +15,7 @@ use std::time::Duration;
 use api_types::health::MonitorsDir;
 use model::file::{DefinitionFile, Skipped};
 use parking_lot::{Mutex, MutexGuard};
-use resource::{Action, Batch, Effect, FullDefinition, OptionSet, Owner, Put};
+use resource::{Action, Batch, Definition, Effect, Owner, Put};
 use store::DynStore;
 
 use crate::monitors::registry::{self, Registry, SyncError, SyncSummary};
@@ -77,7 +77,7 @@ impl MonitorDirectory {
     pub(crate) async fn file_of(&self, plural: &str, name: &str) -> String {
         let contents = self.lock().applied.clone().unwrap_or_default();
         let (plural, name) = (plural.to_owned(), name.to_owned());
-        let defines = move |(file, others): (DefinitionFile, Vec<FullDefinition>)| {
+        let defines = move |(file, others): (DefinitionFile, Vec<Definition>)| {
             plural == "monitors" && file.monitors.iter().any(|(id, _)| id.as_str() == name)
                 || others
                     .iter()
@@ -230,10 +230,10 @@ impl DirectorySync {
     async fn apply_resources(
         &self,
         file: &DefinitionFile,
-        definitions: &[FullDefinition],
+        definitions: &[Definition],
         dry_run: bool,
     ) -> Result<Vec<Effect>, String> {
-        let put = |one: &FullDefinition| Put {
+        let put = |one: &Definition| Put {
             name: one.name.clone(),
             spec: one.spec.clone(),
             if_generation: None,
@@ -244,12 +244,7 @@ impl DirectorySync {
             prunes: true,
             ..Batch::default()
         };
-        let mut given = OptionSet::default();
-        for one in definitions {
-            given.insert(one.spec.kind(), &one.name, one.options.clone());
-        }
         let options = ApplyOptions {
-            given,
             dry_run,
             assumed_monitors: file.monitors.iter().map(|(id, _)| id).collect(),
             may_change: &|_| true,
@@ -287,7 +282,7 @@ impl DirectorySync {
 }
 
 /// Formats an error with the name of the file that defines each rejected resource.
-fn describe(error: &ApplyError, definitions: &[FullDefinition]) -> String {
+fn describe(error: &ApplyError, definitions: &[Definition]) -> String {
     let ApplyError::Rejected(rejections) = error else {
         return error.to_string();
     };

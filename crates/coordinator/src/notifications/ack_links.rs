@@ -7,7 +7,6 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use notify::outbox::{Dispatch, Outbox};
 use notify::{acknowledgeable, add_ack_link};
-use resource::Kind;
 use store::{DynStore, StoreError};
 use tokio::sync::OnceCell;
 
@@ -120,7 +119,7 @@ impl AckLinks {
     fn version(&self, channel: &str) -> Option<u64> {
         let resources = self.resources.snapshot();
         let found = resources.channels.get(channel)?;
-        let has_links = self.resources.options(Kind::Channel, channel).ack_links;
+        let has_links = found.spec.has_ack_links();
         has_links.then_some(found.created_at_ms ^ found.generation << 44)
     }
 

@@ -1,6 +1,6 @@
 //! The stored form of resources. The store encrypts every entry of a named collection.
 
-use resource::{Action, Effect, Kind, OptionSet, Options, Resource, ResourceSet, RouteEvent, Spec};
+use resource::{Action, Effect, Kind, Resource, ResourceSet, RouteEvent, Spec, StoredSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{Collection, DynStore, Store as _, StoreError, Transaction};
@@ -19,24 +19,22 @@ struct Record {
     created_at_ms: u64,
     is_in_file: bool,
     source: Option<String>,
-    spec: Value,
-    #[serde(default)]
-    options: Options,
+    #[serde(flatten)]
+    fields: StoredSpec,
 }
 
-/// Returns the resources, their options and the names of those that cannot be decoded.
+/// Returns the resources, and the names of those that cannot be decoded.
 pub(super) async fn load(
     store: &DynStore,
-) -> Result<(ResourceSet, OptionSet, Vec<(Kind, String)>), StoreError> {
+) -> Result<(ResourceSet, Vec<(Kind, String)>), StoreError> {
     let mut unreadable = Vec::new();
-    let (mut set, mut options) = (ResourceSet::default(), OptionSet::default());
+    let mut set = ResourceSet::default();
     for &kind in Kind::ALL {
         let prefix = format!("{kind}/");
         let mut rows = Entries::new(store, COLLECTION, &prefix);
         while let Some((id, row)) = rows.next().await? {
             let name = id.strip_prefix(&prefix).unwrap_or(&id);
             if let Some(record) = RESOURCES.decode(&id, &row)? {
-                options.insert(kind, name, record.options.clone());
                 match decode(kind, name, record) {
                     Ok(resource) => {
                         set.insert(&resource);
@@ -48,7 +46,7 @@ pub(super) async fn load(
             unreadable.push((kind, name.to_owned()));
         }
     }
-    Ok((set, options, unreadable))
+    Ok((set, unreadable))
 }
 
 /// Returns only the status pages. It skips unreadable ones silently, because [`load`] reports them.
@@ -69,13 +67,12 @@ pub(crate) async fn status_pages(store: &DynStore) -> Result<ResourceSet, StoreE
 
 /// Returns whether [`load`] can use a stored row.
 pub(crate) fn is_readable(kind: Kind, bytes: &[u8]) -> bool {
-    serde_json::from_slice(bytes)
-        .is_ok_and(|record: Record| Spec::decode(kind, record.spec).is_ok())
+    serde_json::from_slice(bytes).is_ok_and(|record: Record| record.fields.decode(kind).is_ok())
 }
 
 /// Decodes a record without validating it, so that a stricter rule cannot prevent startup.
 fn decode(kind: Kind, name: &str, record: Record) -> Result<Resource<Spec>, String> {
-    let mut spec = Spec::decode(kind, record.spec);
+    let mut spec = record.fields.decode(kind);
     if let Ok(Spec::Route(route)) = &mut spec
         && route.is_silent()
     {
@@ -93,20 +90,16 @@ fn decode(kind: Kind, name: &str, record: Record) -> Result<Resource<Spec>, Stri
 
 /// Returns the stored form of a spec. A route without channels is stored without events, because
 /// release 0.10.0 would otherwise take it for the end of the default route, and alert nobody.
-fn encode(spec: &Spec) -> Value {
-    let mut stored = spec.to_json_with_secrets();
+fn encode(spec: &Spec) -> StoredSpec {
+    let mut stored = StoredSpec::new(spec);
     if matches!(spec, Spec::Route(route) if route.is_silent()) {
-        stored["events"] = Value::Array(Vec::new());
+        stored.spec["events"] = Value::Array(Vec::new());
     }
     stored
 }
 
 /// Stores the effects of a batch in one transaction.
-pub(super) async fn save(
-    store: &DynStore,
-    effects: &[Effect],
-    options: &OptionSet,
-) -> Result<(), StoreError> {
+pub(super) async fn save(store: &DynStore, effects: &[Effect]) -> Result<(), StoreError> {
     let calls = effects.iter().filter_map(super::audit::call);
     let mut transaction = journal::add(Transaction::new(), calls.collect())?;
     for Effect {
@@ -121,8 +114,7 @@ pub(super) async fn save(
                 created_at_ms: resource.created_at_ms,
                 is_in_file: resource.is_in_file,
                 source: resource.source.clone(),
-                spec: encode(&resource.spec),
-                options: Options::clone(&options.get(resource.spec.kind(), &resource.name)),
+                fields: encode(&resource.spec),
             }),
         };
         let id = format!("{}/{}", resource.spec.kind(), resource.name);
@@ -149,10 +141,9 @@ mod tests {
             created_at_ms: 0,
             is_in_file: false,
             source: None,
-            spec: encode(&spec),
-            options: Options::default(),
+            fields: encode(&spec),
         };
-        assert_eq!(record.spec["events"], json!([]));
+        assert_eq!(record.fields.spec["events"], json!([]));
         assert_eq!(decode(Kind::Route, "quiet", record).unwrap().spec, spec);
     }
 }

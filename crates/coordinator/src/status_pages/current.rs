@@ -1,10 +1,10 @@
-//! Reads the parts of a page that the record does not have: regions, maintenance and options.
+//! Reads the parts of a page that the record does not have: regions, maintenance and appearance.
 
 use std::collections::BTreeMap;
 
 use api_types::status::RegionStatus;
 use model::{MonitorId, RegionState};
-use resource::{Options, StatusPageSpec};
+use resource::StatusPageSpec;
 use status_page::{
     Cancellation, Extras, Maintenance, Page, Region, State, Text, region_state, served_region_state,
 };
@@ -86,22 +86,17 @@ pub(super) fn cancellations(page: &Page, (before, extras): &(Page, Extras)) -> V
     listed.take(MAX_MAINTENANCE).collect()
 }
 
-/// Returns the parts of a page that follow from its options and those of its monitors.
-pub(super) fn extras(
-    sources: &Sources,
-    spec: &StatusPageSpec,
-    options: &Options,
-    page: &Page,
-) -> Extras {
-    let link = options.link.as_deref().and_then(|it| Url::parse(it).ok());
+/// Returns the parts of a page that follow from its spec and from those of its monitors.
+pub(super) fn extras(sources: &Sources, spec: &StatusPageSpec, page: &Page) -> Extras {
+    let link = spec.link.as_deref().and_then(|it| Url::parse(it).ok());
     let mut extras = Extras {
-        description: options.description.as_deref().map(Text::new),
+        description: spec.description.as_deref().map(Text::new),
         link: link.map(|it| (it.to_string(), it.authority().to_owned())),
-        has_logo: options.logo.is_some(),
+        has_logo: spec.logo.is_some(),
         login_only: login_only(sources, spec, page),
         ..Extras::default()
     };
-    for (component, own) in page.components.iter().zip(&options.components) {
+    for (component, own) in page.components.iter().zip(&spec.components) {
         let entry = |text: &String| (component.id.clone(), Text::new(text));
         extras
             .descriptions

@@ -39,7 +39,6 @@ use axum::Router;
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, get};
 use http::{Request, header};
-use resource::Options;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -204,14 +203,13 @@ async fn save(
     .await
 }
 
-/// Decodes the spec and the options of a stored resource. Returns `None` for a new one.
-fn spec_of<S: DeserializeOwned>(stored: &Value) -> Result<Option<(S, Options)>, Failure> {
+/// Decodes the spec of a stored resource. Returns `None` for a new one.
+fn spec_of<S: DeserializeOwned>(stored: &Value) -> Result<Option<S>, Failure> {
     if stored.is_null() {
         return Ok(None);
     }
     let resource = Resource::<S>::deserialize(stored).map_err(Failure::internal)?;
-    let options = Options::deserialize(&stored["spec"]).map_err(Failure::internal)?;
-    Ok(Some((resource.spec, options)))
+    Ok(Some(resource.spec))
 }
 
 /// Starts the form that edits a resource, and returns the resource too. `values` converts its spec.
@@ -220,7 +218,7 @@ async fn open<'a, S: DeserializeOwned>(
     scope: Scope,
     (plural, name): (&str, &str),
     parent: (&str, &str),
-    values: fn(&S, &Options) -> Fields,
+    values: fn(&S) -> Fields,
 ) -> Result<(Form<'a>, Value), Failure> {
     let path = format!("/{plural}/{}", encode(name));
     let mut form = Form::new(
@@ -234,7 +232,7 @@ async fn open<'a, S: DeserializeOwned>(
     form.check_owner(plural, &stored).await;
     form.start_with(
         spec_of(&stored)?
-            .map(|(spec, options)| values(&spec, &options))
+            .map(|spec| values(&spec))
             .unwrap_or_default(),
         stored["generation"].as_u64().unwrap_or_default(),
     );

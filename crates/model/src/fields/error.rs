@@ -67,7 +67,7 @@ impl Error {
 
     /// Adds to the names that an error about an unknown field lists or suggests.
     #[must_use]
-    pub fn with_valid_fields(mut self, names: &[&'static str]) -> Self {
+    fn with_valid_fields(mut self, names: &[&'static str]) -> Self {
         if let Some((given, known)) = self.unknown.as_deref_mut() {
             known.extend(names);
             let is_near = input::suggest::nearest(given, known).is_some();

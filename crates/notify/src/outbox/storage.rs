@@ -78,7 +78,7 @@ impl StoredQueue {
     fn of(queue: &Queue) -> Self {
         Self {
             health: queue.health.clone(),
-            spec: Some(Spec::Channel(queue.channel.spec.clone()).to_json_with_secrets()),
+            spec: Some(resource::StoredSpec::new(&Spec::Channel(queue.channel.spec.clone())).spec),
         }
     }
 }

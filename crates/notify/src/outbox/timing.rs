@@ -1,6 +1,4 @@
-//! The inputs about time that the released outbox lacks.
-
-use std::collections::BTreeSet;
+//! What the outbox knows about the clock and about its own absences.
 
 use super::{MINUTE, Ms, Outbox};
 
@@ -14,8 +12,6 @@ const RESULTS_WAIT: Ms = 5 * MINUTE;
 pub struct Timing {
     /// The time by which deliveries expire. It does not follow a jump of the clock.
     pub trusted: Option<Ms>,
-    /// The routes that also remind of acknowledged incidents.
-    pub weekly_routes: BTreeSet<String>,
     /// When the coordinator last ran.
     pub last_active: Option<Ms>,
     held_until: Ms,

@@ -93,7 +93,8 @@ impl Outbox {
             view.is_weekly = audience
                 .routes
                 .iter()
-                .any(|route| self.timing.weekly_routes.contains(route));
+                .filter_map(|name| self.resources.routes.get(name))
+                .any(|route| route.spec.weekly_reminder);
             let ongoing = view.members.iter().filter(|member| is_ongoing(member));
             view.expires_at = ongoing
                 .filter_map(|member| context?.facts.get(&member.monitor)?.expires_at)

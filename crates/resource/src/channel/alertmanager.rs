@@ -8,17 +8,18 @@ use super::Settings;
 use super::secrets::secret_list;
 use super::validation::http_url;
 use crate::checks::{Checks, with_pointers};
-use crate::options::describe_time_zone;
 
 const MAX_PEERS: usize = 8;
 
 /// An Alertmanager cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = describe_time_zone)]
 pub struct AlertmanagerSpec {
     /// Base URL of every peer, 1 to 8, such as `http://alertmanager:9093`. Write-only.
     pub urls: Vec<Secret>,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl Settings for AlertmanagerSpec {

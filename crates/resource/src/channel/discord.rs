@@ -7,16 +7,19 @@ use serde::{Deserialize, Serialize};
 use super::Settings;
 use super::validation::http_url;
 use crate::checks::Checks;
-use crate::options::{describe_ack_links, describe_time_zone};
 
 /// A Discord webhook.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
 pub struct DiscordSpec {
     /// URL of the webhook. Write-only.
     pub url: Secret,
+    /// Whether alerts have a link that acknowledges them without a login. Anyone who can read the channel can use it. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ack_links: bool,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl Settings for DiscordSpec {

@@ -11,15 +11,12 @@ use self::options::MailOptions;
 use super::Settings;
 use super::validation::parse;
 use crate::checks::{Checks, with_pointers};
-use crate::options::{describe_ack_links, describe_time_zone};
 
 const MAX_RECIPIENTS: usize = 100;
 
 /// A list of email recipients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
 pub struct EmailSpec {
     /// The mail server: `smtp://USER:PASSWORD@HOST:587` for STARTTLS, or `smtps://…:465` for
     /// implicit TLS. `?tenant_id=…&client_id=…&client_secret=…` replaces the password with OAuth,
@@ -29,6 +26,12 @@ pub struct EmailSpec {
     pub from: String,
     /// The recipients, 1 to 100, in the same form as `from`.
     pub to: Vec<String>,
+    /// Whether alerts have a link that acknowledges them without a login. Anyone who can read the channel can use it. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ack_links: bool,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl Settings for EmailSpec {

@@ -7,18 +7,19 @@ use serde::{Deserialize, Serialize};
 use super::validation::token;
 use super::{Settings, base_or};
 use crate::checks::Checks;
-use crate::options::describe_time_zone;
 
 /// A PagerDuty service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = describe_time_zone)]
 pub struct PagerDutySpec {
     /// Integration key of an Events API v2 integration. Write-only.
     pub routing_key: Secret,
     /// Base URL of the Events API. Default: `https://events.pagerduty.com`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_url: Option<String>,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl PagerDutySpec {

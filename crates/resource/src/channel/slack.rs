@@ -7,13 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::validation::{http_url, token};
 use super::{Settings, base_or};
 use crate::checks::Checks;
-use crate::options::{describe_ack_links, describe_time_zone};
 
 /// A Slack channel. Set either `url`, or `token` and `channel`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
 pub struct SlackSpec {
     /// URL of an incoming webhook. Write-only.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -27,6 +24,12 @@ pub struct SlackSpec {
     /// Base URL of the Web API, for `token`. Default: `https://slack.com/api`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base_url: Option<String>,
+    /// Whether alerts have a link that acknowledges them without a login. Anyone who can read the channel can use it. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ack_links: bool,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl SlackSpec {

@@ -7,13 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::validation::token;
 use super::{Settings, base_or};
 use crate::checks::Checks;
-use crate::options::{describe_ack_links, describe_time_zone};
 
 /// A Telegram chat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = describe_ack_links)]
-#[schemars(transform = describe_time_zone)]
 pub struct TelegramSpec {
     /// Token of the bot. Write-only.
     pub token: Secret,
@@ -23,6 +20,12 @@ pub struct TelegramSpec {
     /// Base URL of the Bot API. Default: `https://api.telegram.org`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_url: Option<String>,
+    /// Whether alerts have a link that acknowledges them without a login. Anyone who can read the channel can use it. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ack_links: bool,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl TelegramSpec {

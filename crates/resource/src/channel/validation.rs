@@ -26,6 +26,9 @@ impl Channel {
         let detail = "must be an https or http URL without a user name, password or query";
         let base_url = self.settings().base_url();
         checks.require(base_url.is_none_or(is_base), "/base_url", detail);
+        if let Some(Err(problem)) = self.time_zone().map(crate::time_zone) {
+            checks.add("/time_zone", &problem);
+        }
         checks.0
     }
 

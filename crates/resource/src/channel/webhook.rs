@@ -10,14 +10,12 @@ use super::Settings;
 use super::secrets::secret_list;
 use super::validation::http_url;
 use crate::checks::{Checks, with_pointers};
-use crate::options::describe_time_zone;
 
 const MAX_SIGNING_SECRETS: usize = 4;
 
 /// A webhook that follows the Standard Webhooks specification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(transform = describe_time_zone)]
 pub struct WebhookSpec {
     /// URL that receives the requests. Write-only.
     pub url: Secret,
@@ -25,6 +23,9 @@ pub struct WebhookSpec {
     /// any, requests are not signed. Write-only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<Secret>,
+    /// The zone of the times in the text of messages, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 impl WebhookSpec {

@@ -306,3 +306,44 @@ fn google_chat_keeps_its_type_and_has_no_field_of_slack() {
         );
     }
 }
+
+#[test]
+fn an_unknown_field_gets_a_suggestion_or_the_list_of_fields() {
+    for (kind, fields, hint) in [
+        (
+            Kind::Channel,
+            json!({ "type": "slack", "ack_link": true }),
+            "did you mean `ack_links`?",
+        ),
+        (
+            Kind::StatusPage,
+            json!({ "descripton": "" }),
+            "did you mean `description`?",
+        ),
+        (
+            Kind::StatusPage,
+            json!({ "colour": "" }),
+            "description, link, logo, frame_ancestors",
+        ),
+        (
+            Kind::StatusPage,
+            json!({ "components": [{ "grop": "" }] }),
+            "did you mean `group`?",
+        ),
+    ] {
+        let errors = Spec::read(kind, fields).unwrap_err();
+        assert!(errors[0].detail.ends_with(hint), "{errors:?}");
+    }
+}
+
+#[test]
+fn a_channel_for_programs_can_only_turn_acknowledge_links_off() {
+    let read = |links| {
+        Spec::read(
+            Kind::Channel,
+            json!({ "type": "pagerduty", "routing_key": "0a", "ack_links": links }),
+        )
+    };
+    assert!(read(json!(false)).is_ok() && read(json!(null)).is_ok());
+    assert_eq!(read(json!(true)).unwrap_err()[0].pointer, "/ack_links");
+}

@@ -91,10 +91,8 @@ fn change(monitor: &str, transition: &Transition) -> VerdictChange {
 impl World {
     /// Returns a page whose monitors have been up for 10 minutes.
     fn new() -> Self {
-        let component = |name: &str| ComponentSpec {
-            name: name.to_uppercase(),
-            monitors: vec![name.parse().unwrap()],
-        };
+        let component =
+            |name: &str| ComponentSpec::new(name.to_uppercase(), vec![name.parse().unwrap()]);
         let mut world = Self {
             spec: StatusPageSpec::new("Status", vec![component("a"), component("b")]),
             members: Members::default(),

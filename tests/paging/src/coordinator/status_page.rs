@@ -38,9 +38,8 @@ pub(super) struct StatusPage {
 
 impl StatusPage {
     pub(super) fn new(truth: &Truth, now: Ms) -> Self {
-        let component = |name: &String| ComponentSpec {
-            name: name.clone(),
-            monitors: vec![name.parse().expect("a valid name")],
+        let component = |name: &String| {
+            ComponentSpec::new(name.clone(), vec![name.parse().expect("a valid name")])
         };
         let components = truth.watched().iter().map(|it| component(&it.name));
         let mut spec = StatusPageSpec::new("Status", components.collect());

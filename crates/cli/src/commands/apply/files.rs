@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::MonitorId;
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Problems, Source};
-use resource::{FullDefinition, KEEP_MONITORS, parse_for_apply};
+use resource::{Definition, KEEP_MONITORS, parse_for_apply};
 
 use super::{Error, keep, url_list};
 use crate::maintenance_series::Series;
@@ -43,7 +43,7 @@ impl std::str::FromStr for InputFormat {
 /// What the files define.
 pub(super) struct Contents {
     pub(super) file: DefinitionFile,
-    pub(super) definitions: Vec<FullDefinition>,
+    pub(super) definitions: Vec<Definition>,
     pub(super) series: Vec<(String, Series)>,
     pub(super) rows: Vec<url_list::Row>,
     pub(super) kept: BTreeSet<MonitorId>,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::AliasKind;
 use api_types::monitors::{ManagedBy, Monitor};
 use model::MonitorId;
-use resource::{FullDefinition, Spec};
+use resource::{Definition, Spec};
 
 use super::ApplyArgs;
 use super::files::Contents;
@@ -45,7 +45,7 @@ pub(super) async fn resolve_entries(args: &ApplyArgs, contents: &mut Contents) {
 pub(super) async fn resolve_references(
     api: &Options,
     changes: &[Change],
-    definitions: &mut [FullDefinition],
+    definitions: &mut [Definition],
     series: &mut [(String, Series)],
     kept: &mut BTreeSet<MonitorId>,
 ) {

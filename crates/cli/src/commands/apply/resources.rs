@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api_types::resources::{APPLY_PATH, ResourceBatch, ResourceItem, ResourceOutcome};
 use model::MonitorId;
 use model::file::Problems;
-use resource::{FullDefinition, Kind};
+use resource::{Definition, Kind};
 
 use super::{ApplyArgs, Error};
 use crate::api::batch::Change;
@@ -16,14 +16,14 @@ use crate::monitor_file::Variables;
 /// Returns the predicted effect, or `None` if there is nothing to apply or prune.
 pub(super) async fn check(
     args: &ApplyArgs,
-    definitions: &[FullDefinition],
+    definitions: &[Definition],
     prunes: bool,
     monitors: &[Change],
 ) -> Result<Option<ResourceOutcome>, Error> {
     if definitions.is_empty() && !prunes {
         return Ok(None);
     }
-    for FullDefinition { name, spec, .. } in definitions {
+    for Definition { name, spec, .. } in definitions {
         if let Some(variable) = Variables::unset_secret(&spec.to_json_with_secrets()) {
             let noun = spec.kind().noun();
             return Err(Error::Variable(format!(
@@ -76,7 +76,7 @@ pub(super) fn concerns_routing(outcome: &ResourceOutcome) -> bool {
 /// Applies and prunes the resources in one transaction.
 pub(super) async fn apply(
     args: &ApplyArgs,
-    definitions: &[FullDefinition],
+    definitions: &[Definition],
     prunes: bool,
 ) -> Result<ResourceOutcome, Error> {
     let request = Request::post(APPLY_PATH).json(&batch(args, definitions, prunes));
@@ -87,9 +87,9 @@ pub(super) async fn apply(
     }
 }
 
-fn batch(args: &ApplyArgs, definitions: &[FullDefinition], prunes: bool) -> ResourceBatch {
-    let item = |one: &FullDefinition| {
-        let spec = one.options.added_to(one.spec.to_json_with_secrets());
+fn batch(args: &ApplyArgs, definitions: &[Definition], prunes: bool) -> ResourceBatch {
+    let item = |one: &Definition| {
+        let spec = one.spec.to_json_with_secrets();
         ResourceItem {
             kind: one.spec.kind(),
             name: one.name.clone(),
@@ -104,7 +104,7 @@ fn batch(args: &ApplyArgs, definitions: &[FullDefinition], prunes: bool) -> Reso
 }
 
 /// Attributes each failure to the file that defines the resource.
-fn problems(outcome: ResourceOutcome, definitions: &[FullDefinition]) -> Problems {
+fn problems(outcome: ResourceOutcome, definitions: &[Definition]) -> Problems {
     let mut problems = Problems::default();
     for failure in outcome.failures {
         let mut all = definitions.iter();

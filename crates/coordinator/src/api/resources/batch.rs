@@ -6,7 +6,7 @@ use api_types::resources::{
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use model::monitor::{FieldError, is_id};
-use resource::{Batch, Effect, Kind, OptionSet, Options, Owner, Put, Reason, Rejection};
+use resource::{Batch, Effect, Kind, Owner, Put, Reason, Rejection, Spec};
 
 use super::{lockout, may_change, problem, put_change, warnings};
 use crate::access::audit::{Call, Calls};
@@ -30,7 +30,7 @@ pub(in crate::api) async fn apply(
     let check = |put: &Put| lockout::rejection(&state, &host, put);
     let result = match read(std::mem::take(&mut request.resources), check) {
         Err(rejections) => Err(ApplyError::Rejected(rejections)),
-        Ok((puts, given)) => {
+        Ok(puts) => {
             let batch = Batch {
                 puts,
                 delete: None,
@@ -39,7 +39,6 @@ pub(in crate::api) async fn apply(
                 prunes: request.prune,
             };
             let options = ApplyOptions {
-                given,
                 dry_run: request.dry_run,
                 assumed_monitors: request.assume_monitors.iter().collect(),
                 may_change: &|spec| may_change(&caller, spec),
@@ -114,13 +113,11 @@ fn validate(request: &ResourceBatch) -> Result<(), FieldError> {
 fn read(
     items: Vec<ResourceItem>,
     check: impl Fn(&Put) -> Option<Rejection>,
-) -> Result<(Vec<Put>, OptionSet), Vec<Rejection>> {
+) -> Result<Vec<Put>, Vec<Rejection>> {
     let (mut puts, mut rejections) = (Vec::new(), Vec::new());
-    let mut given = OptionSet::default();
     for ResourceItem { kind, name, spec } in items {
-        match Options::read(kind, spec.into()) {
-            Ok((spec, options)) => {
-                given.insert(kind, &name, options);
+        match Spec::read(kind, spec.into()) {
+            Ok(spec) => {
                 puts.push(Put {
                     name,
                     spec,
@@ -132,7 +129,7 @@ fn read(
     }
     rejections.extend(puts.iter().filter_map(check));
     if rejections.is_empty() {
-        Ok((puts, given))
+        Ok(puts)
     } else {
         Err(rejections)
     }

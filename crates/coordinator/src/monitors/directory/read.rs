@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use model::file::{DefinitionFile, Format, MAX_FILE_BYTES, Source};
-use resource::{FullDefinition, parse_with_options};
+use resource::{Definition, parse_definitions};
 
 /// Limits on the number of files and their total size, well above what the maximum number of
 /// monitors needs.
@@ -31,13 +31,13 @@ pub(super) fn contents(folder: &Path) -> Result<Contents, String> {
 }
 
 /// Parses all files into one set of monitors and resources.
-pub(super) fn parse(contents: &Contents) -> Result<(DefinitionFile, Vec<FullDefinition>), String> {
+pub(super) fn parse(contents: &Contents) -> Result<(DefinitionFile, Vec<Definition>), String> {
     let sources = contents.iter().filter_map(|(name, text)| {
         let format = Format::of_name(name)?;
         Some(Source { name, text, format })
     });
     let variable = |name: &str| std::env::var(name).ok();
-    let parsed = parse_with_options(&sources.collect::<Vec<_>>(), &variable);
+    let parsed = parse_definitions(&sources.collect::<Vec<_>>(), &variable);
     parsed.map_err(|problems| problems.to_string())
 }
 

@@ -9,7 +9,7 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use pages::{Field, Input};
-use resource::{Channel, Options, RouteEvent, Service};
+use resource::{Channel, RouteEvent, Service};
 use serde_json::{Value, json};
 
 use self::types::{Description, PARTS, describe};
@@ -40,10 +40,10 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
 }
 
 async fn open<'a>(visit: &'a Visit, name: &str) -> Result<(Form<'a>, Value), Failure> {
-    let values = |spec: &Channel, options: &Options| {
+    let values = |spec: &Channel| {
         let shown = PARTS.iter().filter(|it| !it.is_secret).map(|it| it.name);
         typed_fields(
-            &options.added_to(json!(spec)),
+            &json!(spec),
             &Vec::from_iter(shown.chain(["type", "ack_links", "time_zone"])),
         )
     };
@@ -94,7 +94,7 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
 }
 
 async fn show(mut form: Form<'_>, stored: &Value, failure: Option<Failure>) -> Page {
-    let old = spec_of::<Channel>(stored)?.map(|it| it.0);
+    let old = spec_of::<Channel>(stored)?;
     let all = Vec::from_iter(
         Service::ALL
             .iter()
@@ -150,10 +150,7 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
         .get("type")
         .parse::<Service>()
         .map_err(|_| Failure::field("/type", "Choose one of the options."))?;
-    let old = spec_of::<Channel>(stored)?.filter(|(spec, _)| spec.service() == kind);
-    let (old, mut options) = old
-        .map(|(spec, options)| (Some(spec), options))
-        .unwrap_or_default();
+    let old = spec_of::<Channel>(stored)?.filter(|spec| spec.service() == kind);
     let description = describe(kind, old.as_ref());
     let mut spec = old
         .as_ref()
@@ -176,9 +173,9 @@ async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
     {
         spec["url"] = url.into();
     }
-    options.time_zone = form.text("time_zone");
-    options.ack_links = description.is_for_people && form.get("ack_links") == "true";
-    super::save(form, "channels", stored, options.added_to(spec)).await
+    spec["time_zone"] = form.text("time_zone").into();
+    spec["ack_links"] = (description.is_for_people && form.get("ack_links") == "true").into();
+    super::save(form, "channels", stored, spec).await
 }
 
 async fn test(visit: &Visit, name: &str) -> Result<(), String> {

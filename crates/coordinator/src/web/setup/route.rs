@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::extract::Path;
 use http::Request;
 use pages::Input;
-use resource::{Escalation, IncidentKind, Options, Repeat, Resource, RouteEvent, RouteSpec};
+use resource::{Escalation, IncidentKind, Repeat, Resource, RouteEvent, RouteSpec};
 use serde_json::{Value, json};
 
 use super::coverage::CATCH_ALL;
@@ -31,10 +31,7 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
     form.row([field("name", "Name", Input::Text, "Such as docs-team.")]);
     if !visit.is_submission() {
         let channel = visit.query.get("channel");
-        form.values = values(
-            &RouteSpec::new(vec![channel.to_owned()]),
-            &Options::default(),
-        );
+        form.values = values(&RouteSpec::new(vec![channel.to_owned()]));
         form.values.add("name", channel);
     }
     let name = form.get("name").to_owned();
@@ -46,7 +43,7 @@ pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<St
     run(form, &name, &stored).await
 }
 
-fn values(spec: &RouteSpec, stored: &Options) -> Fields {
+fn values(spec: &RouteSpec) -> Fields {
     let (matcher, escalate) = (&spec.matcher, spec.escalate.as_ref());
     let mut values = Fields::of([
         ("channels", joined(&spec.channels)),
@@ -60,7 +57,7 @@ fn values(spec: &RouteSpec, stored: &Options) -> Fields {
             joined(escalate.iter().flat_map(|it| &it.channels)),
         ),
     ]);
-    if stored.weekly_reminder {
+    if spec.weekly_reminder {
         values.add("weekly_reminder", "true");
     }
     for kind in &matcher.kinds {
@@ -205,7 +202,7 @@ async fn run(mut form: Form<'_>, name: &str, stored: &Value) -> Page {
 }
 
 fn read(form: &Form<'_>, stored: &Value) -> Result<RouteSpec, Failure> {
-    let mut spec = spec_of(stored)?.map_or_else(|| RouteSpec::new(Vec::new()), |it| it.0);
+    let mut spec = spec_of(stored)?.unwrap_or_else(|| RouteSpec::new(Vec::new()));
     let was_silent = !stored.is_null() && spec.is_silent();
     spec.channels = form.read_list("channels")?;
     // A forgotten selection must not silence monitors.
@@ -214,6 +211,7 @@ fn read(form: &Form<'_>, stored: &Value) -> Result<RouteSpec, Failure> {
     }
     spec.events = form.read_list("events")?;
     spec.repeat = form.read("repeat")?.unwrap_or_default();
+    spec.weekly_reminder = form.get("weekly_reminder") == "true";
     spec.matcher.monitors = form.read_list("monitors")?;
     spec.matcher.kinds = form.read_list("kinds")?;
     spec.matcher.min_severity = form.read("min_severity")?.unwrap_or_default();
@@ -256,11 +254,7 @@ async fn save(form: &mut Form<'_>, name: &str, stored: &Value) -> Result<bool, F
         }
     }
 
-    let options = Options {
-        weekly_reminder: form.get("weekly_reminder") == "true",
-        ..Options::default()
-    };
-    super::save(form, "routes", stored, options.added_to(json!(spec)))
+    super::save(form, "routes", stored, json!(spec))
         .await
         .map(|_| true)
 }

@@ -3,7 +3,7 @@
 use axum::Extension;
 use axum::extract::Path;
 use pages::Input;
-use resource::{Options, SloSpec};
+use resource::SloSpec;
 use serde_json::{Value, json};
 
 use super::{SLOS, open, spec_of};
@@ -24,7 +24,7 @@ pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
 }
 
 pub(super) async fn edit(Extension(visit): Extension<Visit>, Path(name): Path<String>) -> Page {
-    let values = |spec: &SloSpec, _: &Options| {
+    let values = |spec: &SloSpec| {
         Fields::of([
             ("monitors", joined(&spec.monitors)),
             ("labels", joined_pairs(&spec.labels)),
@@ -75,7 +75,7 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
 }
 
 async fn save(form: &Form<'_>, stored: &Value) -> Result<Value, Failure> {
-    let (mut spec, _) = spec_of::<SloSpec>(stored)?.unwrap_or_default();
+    let mut spec = spec_of::<SloSpec>(stored)?.unwrap_or_default();
     let objective = form
         .get("objective")
         .trim_end_matches(['%', ' '])

@@ -8,7 +8,7 @@ use axum::extract::Path;
 use axum::response::IntoResponse as _;
 use http::{StatusCode, header};
 use pages::Input;
-use resource::{ComponentOptions, ComponentSpec, Options, StatusPageSpec};
+use resource::{ComponentSpec, StatusPageSpec};
 use serde_json::{Value, json};
 
 use super::{PAGES, former_monitors, open, spec_of};
@@ -113,19 +113,17 @@ pub(super) async fn preview_file(
         .into_response())
 }
 
-fn values(spec: &StatusPageSpec, options: &Options) -> Fields {
+fn values(spec: &StatusPageSpec) -> Fields {
     let mut values = Fields::of([
         ("title", spec.title.clone()),
-        ("description", joined(&options.description)),
-        ("link", joined(&options.link)),
+        ("description", joined(&spec.description)),
+        ("link", joined(&spec.link)),
         ("domain", joined(&spec.domain)),
         ("regions", joined_pairs(&spec.regions)),
     ]);
-    for ([name, monitors, ..], component) in ROWS.iter().zip(&spec.components) {
+    for ([name, monitors, group, description], component) in ROWS.iter().zip(&spec.components) {
         values.add(name, &component.name);
         values.add(monitors, joined(&component.monitors));
-    }
-    for ([.., group, description], component) in ROWS.iter().zip(&options.components) {
         values.add(group, joined(&component.group));
         values.add(description, joined(&component.description));
     }
@@ -241,7 +239,7 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
     } else {
         3.max(count + 1)
     };
-    let has_logo = spec_of::<StatusPageSpec>(stored)?.is_some_and(|(_, it)| it.logo.is_some());
+    let has_logo = spec_of::<StatusPageSpec>(stored)?.is_some_and(|spec| spec.logo.is_some());
     declare(&mut form, has_logo, rows);
     let stale = form.check_unchanged(stored).err();
     if !form.visit.is_submission() || wants_more || stale.is_some() {
@@ -257,24 +255,21 @@ async fn run(mut form: Form<'_>, stored: &Value) -> Page {
 }
 
 async fn save(form: &Form<'_>, stored: &Value, count: usize) -> Result<Value, Failure> {
-    let (mut spec, mut options) = spec_of(stored)?
-        .unwrap_or_else(|| (StatusPageSpec::new("", Vec::new()), Options::default()));
+    let mut spec = spec_of(stored)?.unwrap_or_else(|| StatusPageSpec::new("", Vec::new()));
     (spec.title, spec.domain) = (form.text("title").unwrap_or_default(), form.text("domain"));
-    (options.description, options.link) = (form.text("description"), form.text("link"));
+    (spec.description, spec.link) = (form.text("description"), form.text("link"));
     if !form.get("logo").is_empty() || form.get("remove") == "logo" {
-        options.logo = form.text("logo");
+        spec.logo = form.text("logo");
     }
     form.update_pairs("regions", &mut spec.regions)?;
-    (spec.components, options.components) = Default::default();
+    spec.components.clear();
     for [name, monitors, group, description] in ROWS.iter().take(count) {
         spec.components.push(ComponentSpec {
             name: form.text(name).unwrap_or_default(),
             monitors: form.read_list(monitors)?,
-        });
-        options.components.push(ComponentOptions {
             group: form.text(group),
             description: form.text(description),
         });
     }
-    super::save(form, "status-pages", stored, options.added_to(json!(spec))).await
+    super::save(form, "status-pages", stored, json!(spec)).await
 }

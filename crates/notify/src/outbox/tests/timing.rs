@@ -264,7 +264,10 @@ fn after_a_long_absence_only_new_incidents_are_sent_at_once() {
 #[test]
 fn a_route_can_remind_of_an_acknowledged_incident_weekly() {
     let mut world = escalating();
-    Timing::of(&mut world.outbox).weekly_routes = world.resources.routes.keys().cloned().collect();
+    for route in world.resources.routes.values_mut() {
+        Arc::make_mut(route).spec.weekly_reminder = true;
+    }
+    world.outbox.resources = world.resources.clone().into();
     let id = world.open(CRITICAL, &["docs"]);
     world.run(100);
     world.acknowledge(id);
