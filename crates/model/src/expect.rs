@@ -25,6 +25,7 @@ use crate::period::Period;
 use crate::{Era, Revision, Step, TargetUrl, json_schema};
 
 pub use assertion::Assertion;
+pub use condition::Document;
 pub use origin::{MAX_ORIGINS, OriginExpect, WebOrigin, WebOriginError};
 pub use path::{JsonPath, JsonPathError};
 
@@ -201,7 +202,7 @@ fn assertion_problems(assertions: &[Assertion], pointer: &str) -> Vec<FieldError
         }
         for (field, text) in [
             ("contains", &assertion.contains),
-            ("not_contains", &assertion.path.added.not_contains),
+            ("not_contains", &assertion.not_contains),
         ] {
             if let Some(text) = text {
                 validate_length(

@@ -1,4 +1,4 @@
-//! The released form of an assertion, its JSON, and its conversion to [`Conditions`].
+//! An assertion, its JSON, and its conversion to [`Conditions`].
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -9,26 +9,28 @@ use super::budget::PathBudget;
 use super::check::{Checked, check_result};
 use super::condition::{Condition, Conditions, Document};
 
-/// The `path` beside a `json_path`. Released programs expect every assertion to have one.
+/// The `path` beside a `json_path`. The API requires one in every assertion that it returns.
 const WHOLE: &str = "$";
 
 /// An assertion on the values that a JSONPath selects. At least one condition is required. If the
 /// path selects several values, each must meet the conditions. If it selects none, the assertion
 /// fails unless `exists` is false.
-///
-/// Its JSON can also have `json_path` and `not_contains`, which only deserialization can set.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "AssertionFields", into = "AssertionFields")]
 #[schemars(with = "AssertionFields")]
 pub struct Assertion {
     /// JSONPath (RFC 9535) into the tool call result or health response.
     pub path: JsonPath,
+    /// What the path starts at.
+    pub document: Document,
     /// If true, the path must select a value. If false, it must select none.
     pub exists: Option<bool>,
     /// The value must equal this JSON value, which may be `null`.
     pub equals: Option<Value>,
     /// The value must contain this string.
     pub contains: Option<String>,
+    /// The value must not contain this string.
+    pub not_contains: Option<String>,
     /// The value must be a number greater than or equal to this.
     pub min: Option<f64>,
     /// The value must be a number less than or equal to this.
@@ -38,16 +40,6 @@ pub struct Assertion {
     /// The value must be a number greater than or equal to the first value that this JSONPath
     /// selects.
     pub min_path: Option<JsonPath>,
-}
-
-/// The fields that [`Assertion`] cannot gain, because programs construct it.
-///
-/// Its path is its only part with private fields, so the path stores them. They then stay with the
-/// assertion wherever a list of calls is filtered or reordered.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct AddedFields {
-    pub(super) document: Document,
-    pub(super) not_contains: Option<String>,
 }
 
 /// An assertion on the values that a JSONPath selects. It needs `path` or `json_path`, and at least
@@ -107,23 +99,21 @@ impl TryFrom<AssertionFields> for Assertion {
     type Error = &'static str;
 
     fn try_from(fields: AssertionFields) -> Result<Self, Self::Error> {
-        let (mut path, document) = match (fields.path, fields.json_path) {
+        let (path, document) = match (fields.path, fields.json_path) {
             (Some(path), None) => (path, Document::Whole),
             (None, Some(path)) => (path, Document::Json),
             (None, None) => return Err("has no path; add `json_path` or `path`"),
             (Some(whole), Some(path)) if whole.as_str() == WHOLE => (path, Document::Json),
             (Some(_), Some(_)) => return Err("has both `path` and `json_path`; remove one"),
         };
-        path.added = AddedFields {
-            document,
-            not_contains: fields.not_contains,
-        };
 
         Ok(Self {
             path,
+            document,
             exists: fields.exists,
             equals: fields.equals,
             contains: fields.contains,
+            not_contains: fields.not_contains,
             min: fields.min,
             max: fields.max,
             equals_path: fields.equals_path,
@@ -133,9 +123,8 @@ impl TryFrom<AssertionFields> for Assertion {
 }
 
 impl From<Assertion> for AssertionFields {
-    fn from(mut assertion: Assertion) -> Self {
-        let added = std::mem::take(&mut assertion.path.added);
-        let (path, json_path) = match added.document {
+    fn from(assertion: Assertion) -> Self {
+        let (path, json_path) = match assertion.document {
             Document::Whole => (Some(assertion.path), None),
             Document::Json => (WHOLE.parse().ok(), Some(assertion.path)),
         };
@@ -146,7 +135,7 @@ impl From<Assertion> for AssertionFields {
             exists: assertion.exists,
             equals: assertion.equals,
             contains: assertion.contains,
-            not_contains: added.not_contains,
+            not_contains: assertion.not_contains,
             min: assertion.min,
             max: assertion.max,
             equals_path: assertion.equals_path,
@@ -157,16 +146,15 @@ impl From<Assertion> for AssertionFields {
 
 impl Assertion {
     /// The fields that an agent names in its hello if it can evaluate them.
-    pub(crate) const ADDED_FIELDS: [&str; 2] = ["json_path", "not_contains"];
+    pub(crate) const ANNOUNCED_FIELDS: [&str; 2] = ["json_path", "not_contains"];
 
-    /// Returns those of [`Self::ADDED_FIELDS`] that are set.
-    pub(crate) fn added_fields(&self) -> impl Iterator<Item = &'static str> {
-        let [json_path, not_contains] = Self::ADDED_FIELDS;
-        let added = &self.path.added;
-        let json_path = (added.document == Document::Json).then_some(json_path);
+    /// Returns those of [`Self::ANNOUNCED_FIELDS`] that are set.
+    pub(crate) fn announced_fields(&self) -> impl Iterator<Item = &'static str> {
+        let [json_path, not_contains] = Self::ANNOUNCED_FIELDS;
+        let json_path = (self.document == Document::Json).then_some(json_path);
         json_path
             .into_iter()
-            .chain(added.not_contains.is_some().then_some(not_contains))
+            .chain(self.not_contains.is_some().then_some(not_contains))
     }
 
     pub(super) fn conditions(&self) -> Conditions<'_> {
@@ -177,12 +165,11 @@ impl Assertion {
                 Condition::Absent
             }
         };
-        let added = &self.path.added;
         let all = [
             self.exists.map(presence),
             self.equals.as_ref().map(Condition::Equals),
             self.contains.as_deref().map(Condition::Contains),
-            added.not_contains.as_deref().map(Condition::NotContains),
+            self.not_contains.as_deref().map(Condition::NotContains),
             self.min.map(Condition::Min),
             self.max.map(Condition::Max),
             self.equals_path.as_ref().map(Condition::EqualsPath),
@@ -190,7 +177,7 @@ impl Assertion {
         ];
         Conditions {
             path: &self.path,
-            document: added.document,
+            document: self.document,
             all: all.into_iter().flatten().collect(),
         }
     }

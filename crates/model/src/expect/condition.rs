@@ -20,7 +20,8 @@ pub(super) struct Conditions<'a> {
 
 /// The part of a tool's result that a path reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Document {
+pub enum Document {
+    /// The whole result.
     #[default]
     Whole,
     /// The structured content, or else the first text that is JSON.

@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::MAX_TEXT_BYTES;
-use super::assertion::AddedFields;
 use super::budget::{Meter, OverLimit, PathBudget};
 use crate::flow::MAX_CAPTURE_BYTES;
 use crate::instance::MAX_NAME;
@@ -31,7 +30,6 @@ use syntax::Segment;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JsonPath {
     query: String,
-    pub(super) added: AddedFields,
 }
 
 /// The error for an invalid JSONPath query.
@@ -137,7 +135,6 @@ impl FromStr for JsonPath {
         parse::path(text).map_err(|error| invalid(&error.to_string()))?;
         Ok(Self {
             query: text.to_owned(),
-            added: AddedFields::default(),
         })
     }
 }

@@ -8,7 +8,7 @@ use crate::expect::Assertion;
 /// Returns the fields that an agent of this release reports as known.
 pub fn agent_capabilities() -> impl Iterator<Item = &'static str> {
     let options = MonitorOptions::NAMES.iter().copied();
-    options.chain(Assertion::ADDED_FIELDS)
+    options.chain(Assertion::ANNOUNCED_FIELDS)
 }
 
 /// Returns those of the [`agent_capabilities`] that a monitor's probes use.
@@ -22,7 +22,9 @@ pub fn required_capabilities(definition: &MonitorDefinition) -> BTreeSet<String>
         .health
         .iter()
         .flat_map(|health| &health.assertions);
-    let fields = of_calls.chain(of_health).flat_map(Assertion::added_fields);
+    let fields = of_calls
+        .chain(of_health)
+        .flat_map(Assertion::announced_fields);
 
     let options = definition.options.for_probe().into_iter();
     let options = options.map(|(name, _)| name);
@@ -36,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_added_fields_of_assertions_need_a_capability() {
+    fn only_the_announced_fields_of_assertions_need_a_capability() {
         let required = |assertion: serde_json::Value| {
             let call = json!({ "name": "a", "expect": { "assert": [assertion] } });
             let health = json!({ "url": "https://x/health", "assert": [assertion] });
