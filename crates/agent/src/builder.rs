@@ -1,41 +1,12 @@
 //! Collects everything that an agent is started with.
-//!
-//! [`Config`] cannot gain a field without breaking the programs that construct it. To add a
-//! setting, add a field to [`Settings`] and a `with_*` method to [`Agent`], and call that method
-//! from the binary's `agent` function.
 
 use std::net::SocketAddr;
-use std::ops::Deref;
 
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::probe_proxy::ProbeProxy;
-
-/// All settings of an agent: those of [`Config`], and those that only [`Agent`] sets.
-#[derive(Debug, Clone)]
-pub(crate) struct Settings {
-    base: Config,
-    pub(crate) probe_proxy: Option<ProbeProxy>,
-}
-
-impl From<Config> for Settings {
-    fn from(base: Config) -> Self {
-        Self {
-            base,
-            probe_proxy: None,
-        }
-    }
-}
-
-impl Deref for Settings {
-    type Target = Config;
-
-    fn deref(&self) -> &Config {
-        &self.base
-    }
-}
 
 /// An agent that has not started yet.
 ///
@@ -50,16 +21,16 @@ impl Deref for Settings {
 #[derive(Debug)]
 #[must_use]
 pub struct Agent {
-    settings: Settings,
+    config: Config,
     is_embedded: bool,
     bound: Option<oneshot::Sender<SocketAddr>>,
 }
 
 impl Agent {
-    /// Creates an agent with `config`, and with defaults for all other settings.
-    pub fn new(config: Config) -> Self {
+    /// Creates an agent with `config`.
+    pub const fn new(config: Config) -> Self {
         Self {
-            settings: config.into(),
+            config,
             is_embedded: false,
             bound: None,
         }
@@ -74,7 +45,7 @@ impl Agent {
 
     /// Sends probes, canary checks and requests to authorization servers through `proxy`, if any.
     pub fn with_probe_proxy(mut self, proxy: Option<ProbeProxy>) -> Self {
-        self.settings.probe_proxy = proxy;
+        self.config.probe_proxy = proxy;
         self
     }
 
@@ -90,9 +61,8 @@ impl Agent {
     /// # Errors
     /// Returns a message that names the invalid setting and the fix.
     pub fn check(mut self) -> Result<Self, String> {
-        let base = self.settings.base.check();
-        self.settings.base = base.map_err(|error| error.to_string())?;
-        self.settings.dialer().map_err(|error| error.to_string())?;
+        self.config = self.config.check().map_err(|error| error.to_string())?;
+        self.config.dialer().map_err(|error| error.to_string())?;
         Ok(self)
     }
 
@@ -108,6 +78,6 @@ impl Agent {
         if self.is_embedded {
             crate::embedded::mark_embedded();
         }
-        crate::run_with(self.settings, shutdown, self.bound).await
+        crate::run_with(self.config, shutdown, self.bound).await
     }
 }

@@ -71,6 +71,8 @@ pub struct Config {
     pub contact: probe::Contact,
     /// The listener for `/probe` and `/metrics`. If `None`, the agent does not serve HTTP.
     pub http: Option<Http>,
+    /// The proxy for probes, canary checks and requests to authorization servers.
+    pub probe_proxy: Option<crate::ProbeProxy>,
 }
 
 /// An invalid setting.
@@ -199,6 +201,7 @@ mod tests {
             coordinators: vec!["127.0.0.1:7443".into()],
             token: None,
             link_proxy: None,
+            probe_proxy: None,
             name_servers: Vec::new(),
             allow: Vec::new(),
             extra_roots: Vec::new(),

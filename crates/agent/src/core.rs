@@ -46,8 +46,8 @@ use rpc::v1;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::builder::Settings;
 use crate::clock::{Clock, now};
+use crate::config::Config;
 use crate::confirmation_limit::ConfirmationLimit;
 use crate::disk::{DiskEvent, OpenError};
 use crate::era_memory::EraMemory;
@@ -78,7 +78,7 @@ const QUEUE_CAPACITY: usize = 64;
 const WATCH_QUEUE_CAPACITY: usize = 1024;
 
 struct Core {
-    config: Arc<Settings>,
+    config: Arc<Config>,
     dialer: Dialer,
     clock: Clock,
     schedule: LocalSchedule,
@@ -133,7 +133,7 @@ struct Outputs {
 
 /// Runs the agent until `shutdown` is cancelled, then shuts down gracefully.
 pub(crate) async fn run(
-    config: Arc<Settings>,
+    config: Arc<Config>,
     identity: Identity,
     peers: Peers,
     dialer: Dialer,
@@ -196,7 +196,7 @@ pub(crate) async fn run(
 
 impl Core {
     fn new(
-        config: Arc<Settings>,
+        config: Arc<Config>,
         dialer: Dialer,
         boot: Instant,
         restored: RestoredState,

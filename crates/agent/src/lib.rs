@@ -95,7 +95,6 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 pub use builder::Agent;
-use builder::Settings;
 pub use config::{Config, ConfigError, Http, HttpTls, Peering, ProbeToken, Reread};
 pub use embedded::enrolled_key_sha256;
 pub use link::LinkProxy;
@@ -139,7 +138,7 @@ pub async fn run_bound(
 }
 
 async fn run_with(
-    config: Settings,
+    config: Config,
     shutdown: CancellationToken,
     bound: Option<oneshot::Sender<SocketAddr>>,
 ) -> anyhow::Result<()> {
@@ -196,7 +195,7 @@ async fn run_with(
 
 /// Enrols if necessary, then runs the coordinator's schedule until shutdown.
 async fn run_in_mesh(
-    config: Arc<Settings>,
+    config: Arc<Config>,
     dialer: Dialer,
     metrics: Arc<Metrics>,
     origins: Arc<Origins>,

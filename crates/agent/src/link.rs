@@ -26,7 +26,7 @@ use tonic::{Code, Status, Streaming};
 use trace::IS_SUPPORTED;
 use vault::Recipient;
 
-use crate::builder::Settings;
+use crate::config::Config;
 use crate::identity::Identity;
 use crate::version::version;
 use crate::{credentials, resolvers};
@@ -91,7 +91,7 @@ pub(crate) struct SpoolClaim {
 
 /// The link's state that persists across reconnects.
 pub(crate) struct Link {
-    pub(crate) config: Arc<Settings>,
+    pub(crate) config: Arc<Config>,
     /// The agent's identity. The link renews its certificate before it expires.
     pub(crate) identity: Identity,
     pub(crate) route: Route,

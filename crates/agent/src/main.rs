@@ -237,7 +237,7 @@ fn health(settings: &Settings<Cli>) -> Result<(), String> {
     listen::health::check(http.listen, http.tls.is_some(), "/livez")
 }
 
-/// Builds and validates the agent. Settings that [`Config`] lacks are applied here.
+/// Builds and validates the agent.
 fn agent(settings: &Settings<Cli>) -> Result<Agent, String> {
     let proxy = settings.cli.proxy.probe_proxy()?;
     let agent = Agent::new(config(settings)?);
@@ -274,6 +274,7 @@ fn config(settings: &Settings<Cli>) -> Result<Config, String> {
             token(cli.token_file, is_enrolled)?
         },
         link_proxy: link_proxy(cli.link_proxy, cli.link_proxy_file)?,
+        probe_proxy: None,
         name_servers: parse(cli.resolver, |text, _: AddrParseError| {
             format!("resolver: `{text}` is not a valid address; use IP:port, such as 9.9.9.9:53")
         })?,

@@ -4,6 +4,7 @@ pub(crate) mod acme;
 mod background;
 pub(crate) mod builder;
 pub(crate) mod config;
+mod connections;
 mod data_plane;
 mod features;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -38,7 +39,7 @@ use crate::identity::roster;
 use crate::ingest::ledger::Ledger;
 use crate::state::AppState;
 use background::{ControlTasks, DataTasks};
-use builder::{Coordinator, Settings};
+use builder::Coordinator;
 use config::{Config, Storage};
 use data_plane::DataPlane;
 use listeners::{Bound, Incoming, Listeners, Sockets};
@@ -81,7 +82,7 @@ pub async fn run_with_consumers(
 
 /// `local_agent` comes with the token that stops it.
 async fn run_supervised(
-    config: &Settings,
+    config: &Config,
     local_agent: Option<(LocalAgent, CancellationToken)>,
     consumers: FeedConsumers,
     supervisor: &Supervisor,
@@ -125,7 +126,7 @@ struct Start {
 }
 
 async fn start_and_serve(
-    config: &Settings,
+    config: &Config,
     start: Start,
     local_agent: Option<(LocalAgent, CancellationToken)>,
     consumers: FeedConsumers,
@@ -192,7 +193,7 @@ async fn start_and_serve(
 
 /// Opens the store, completes the data of an earlier release, and takes ownership of every shard.
 async fn take_over_store(
-    config: &Settings,
+    config: &Config,
     former_format: Option<u64>,
 ) -> anyhow::Result<(DynStore, Ledger)> {
     let store = open_store(config)?;
@@ -207,7 +208,7 @@ async fn take_over_store(
 
 /// Starts to accept connections. They wait until [`serve`] runs.
 fn accept_connections(
-    config: &Settings,
+    config: &Config,
     state: &AppState,
     sockets: Sockets,
     shutdown: &CancellationToken,
@@ -228,7 +229,7 @@ fn accept_connections(
 
 /// Builds the control plane of a single coordinator.
 async fn build_state(
-    config: &Settings,
+    config: &Config,
     data: &DataPlane,
     addresses: Bound,
 ) -> anyhow::Result<Arc<AppState>> {
@@ -340,7 +341,7 @@ mod tests {
 
     #[tokio::test]
     async fn panicking_task_stops_the_coordinator_with_an_error() {
-        let (config, shutdown) = (Settings::from(config()), CancellationToken::new());
+        let (config, shutdown) = (config(), CancellationToken::new());
         let supervisor = Supervisor::new(shutdown.clone());
         let (bound, addresses) = oneshot::channel();
         let mut tasks = supervisor.group();

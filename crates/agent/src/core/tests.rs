@@ -12,6 +12,7 @@ pub(crate) fn config() -> Config {
         coordinators: Vec::new(),
         token: None,
         link_proxy: None,
+        probe_proxy: None,
         name_servers: vec!["127.0.0.1:9".parse().unwrap()],
         allow: vec!["127.0.0.0/8".parse().unwrap()],
         extra_roots: Vec::new(),
@@ -56,7 +57,7 @@ pub(super) fn core(config: Config) -> (Core, Inbox) {
         disk,
     };
     (
-        Core::new(Arc::new(config.into()), dialer, now(), restored, outputs),
+        Core::new(Arc::new(config), dialer, now(), restored, outputs),
         inbox,
     )
 }

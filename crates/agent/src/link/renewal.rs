@@ -132,7 +132,7 @@ mod tests {
             ..config()
         };
         Link {
-            config: Arc::new(config.into()),
+            config: Arc::new(config),
             identity: identity(10),
             route: Route {
                 dialer: Dialer::new(DialerOptions::default()).unwrap(),

@@ -114,7 +114,7 @@ impl ControlTasks {
         state: &AppState,
         data: &DataPlane,
         owners: Option<Arc<Owners>>,
-        config: &super::Settings,
+        config: &Config,
         supervisor: &Supervisor,
     ) -> anyhow::Result<Self> {
         let mut abortable = supervisor.group();
@@ -175,7 +175,7 @@ impl ControlTasks {
 
 /// Starts the task that renews tokens. At shutdown it stores those that it has already requested, so
 /// `tasks` must be joined unless its writes would be fenced.
-pub(super) fn spawn_renewer(state: &AppState, config: &super::Settings, tasks: &mut TaskGroup) {
+pub(super) fn spawn_renewer(state: &AppState, config: &Config, tasks: &mut TaskGroup) {
     let renewer = renewer::run(
         state.store.clone(),
         state.monitors.credentials.clone(),

@@ -1,12 +1,6 @@
 //! Collects everything that a coordinator is started with.
-//!
-//! [`Config`] cannot gain a field without breaking the programs that construct it. To add a
-//! setting, add a field to [`Settings`] and a `with_*` method to [`Coordinator`], and call that
-//! method from the binary's `coordinator` function.
 
-use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use notify::NotificationProxy;
@@ -19,116 +13,11 @@ use super::listeners::Bound;
 use super::local_agent::LocalAgent;
 use super::replica::settings::Cluster;
 use super::{replica, run_supervised};
-use crate::access::sso::Sso;
 use crate::access::sso::settings::SingleSignOn;
 use crate::base::tasks::Supervisor;
-use crate::base::upkeep::Upkeep;
 use crate::control::feed::FeedConsumers;
 use crate::deploys::PrometheusAccess;
-use crate::identity::acme::Renewer;
-use crate::identity::certificates::ApiCertificate;
 use crate::metrics::LatencyBuckets;
-
-/// All settings of a coordinator: those of [`Config`], and those that only [`Coordinator`] sets.
-#[derive(Debug, Clone)]
-pub(crate) struct Settings {
-    pub(crate) base: Config,
-    pub(crate) acme: Option<Acme>,
-    pub(crate) described: Vec<String>,
-    pub(crate) manual: fn(&str) -> Option<&'static [u8]>,
-    pub(crate) upkeep: Arc<Upkeep>,
-    pub(crate) groups_storms: bool,
-    pub(crate) latency_buckets: LatencyBuckets,
-    pub(crate) notification_proxy: Option<NotificationProxy>,
-    outbound_proxy: Option<agent::ProbeProxy>,
-    pub(crate) probe_proxy: Option<agent::ProbeProxy>,
-    pub(crate) prometheus_access: PrometheusAccess,
-    pub(crate) release_dir: Option<PathBuf>,
-    pub(crate) shares_http_listen: bool,
-    sso: Option<SingleSignOn>,
-}
-
-impl Settings {
-    pub(super) fn api_certificate(&self) -> anyhow::Result<Option<ApiCertificate>> {
-        let Some(acme) = self.acme.clone() else {
-            return Ok(self
-                .http_tls
-                .clone()
-                .map(|files| ApiCertificate::Files(files, Arc::clone(&self.upkeep))));
-        };
-        let renewer = Renewer::new(acme.enrolment, self.outbound_dialer()?, acme.health)?;
-        Ok(Some(ApiCertificate::Acme(Box::new(renewer))))
-    }
-
-    /// Returns the dialer for monitors' authorization servers.
-    pub(super) fn oauth_dialer(&self) -> Result<dial::Dialer, dial::SetupError> {
-        self.dialer_through(self.probe_proxy.as_ref())
-    }
-
-    /// Returns the dialer for channels, and for the services in the settings.
-    pub(super) fn outbound_dialer(&self) -> Result<dial::Dialer, dial::SetupError> {
-        self.dialer_through(self.outbound_proxy.as_ref())
-    }
-
-    fn dialer_through(
-        &self,
-        proxy: Option<&agent::ProbeProxy>,
-    ) -> Result<dial::Dialer, dial::SetupError> {
-        let dialer = self.dialer()?;
-        Ok(match proxy {
-            Some(proxy) => proxy.attach(dialer),
-            None => dialer,
-        })
-    }
-
-    /// Checks the settings of single sign-on against its issuer.
-    pub(super) async fn check_sso(&self, store: &store::DynStore) -> anyhow::Result<()> {
-        match self.sso()? {
-            Some(sso) => sso.check(store).await.map_err(anyhow::Error::msg),
-            None => Ok(()),
-        }
-    }
-
-    pub(crate) fn sso(&self) -> anyhow::Result<Option<Sso>> {
-        let start = |settings: SingleSignOn| {
-            Ok(Sso::new(
-                settings.0,
-                self.external_url.clone(),
-                self.outbound_dialer()?,
-            ))
-        };
-        self.sso.clone().map(start).transpose()
-    }
-}
-
-impl From<Config> for Settings {
-    fn from(base: Config) -> Self {
-        Self {
-            base,
-            acme: None,
-            described: Vec::new(),
-            manual: |_| None,
-            upkeep: Arc::default(),
-            groups_storms: true,
-            latency_buckets: LatencyBuckets::default(),
-            shares_http_listen: false,
-            notification_proxy: None,
-            outbound_proxy: None,
-            probe_proxy: None,
-            prometheus_access: PrometheusAccess::default(),
-            release_dir: None,
-            sso: None,
-        }
-    }
-}
-
-impl Deref for Settings {
-    type Target = Config;
-
-    fn deref(&self) -> &Config {
-        &self.base
-    }
-}
 
 /// A coordinator that has not started yet.
 ///
@@ -143,7 +32,7 @@ impl Deref for Settings {
 #[derive(Debug)]
 #[must_use]
 pub struct Coordinator {
-    settings: Settings,
+    config: Config,
     consumers: Option<FeedConsumers>,
     local_agent: Option<LocalAgent>,
     cluster: Option<Cluster>,
@@ -151,10 +40,10 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// Creates a single coordinator with `config`, and with defaults for all other settings.
-    pub fn new(config: Config) -> Self {
+    /// Creates a single coordinator with `config`.
+    pub const fn new(config: Config) -> Self {
         Self {
-            settings: config.into(),
+            config,
             consumers: None,
             local_agent: None,
             cluster: None,
@@ -183,63 +72,63 @@ impl Coordinator {
 
     /// Selects the classic buckets of the probe duration in scraped and pushed metrics.
     pub const fn with_latency_buckets(mut self, buckets: LatencyBuckets) -> Self {
-        self.settings.latency_buckets = buckets;
+        self.config.latency_buckets = buckets;
         self
     }
 
     /// Sends the HTTP requests of notification channels through `proxy`.
     pub fn with_notification_proxy(mut self, proxy: NotificationProxy) -> Self {
-        self.settings.notification_proxy = Some(proxy);
+        self.config.notification_proxy = Some(proxy);
         self
     }
 
     /// Sends the HTTP requests to channels and to the services in the settings through `proxy`, if
     /// any. A proxy for notifications or for single sign-on takes precedence.
     pub fn with_outbound_proxy(mut self, proxy: Option<agent::ProbeProxy>) -> Self {
-        self.settings.outbound_proxy = proxy;
+        self.config.outbound_proxy = proxy;
         self
     }
 
     /// Sends the local agent's probes, and the requests that renew monitors' tokens, through `proxy`, if any.
     pub fn with_probe_proxy(mut self, proxy: Option<agent::ProbeProxy>) -> Self {
-        self.settings.probe_proxy = proxy;
+        self.config.probe_proxy = proxy;
         self
     }
 
     /// Sends the credentials and headers in `access` with the PromQL queries of gates.
     pub fn with_prometheus_access(mut self, access: PrometheusAccess) -> Self {
-        self.settings.prometheus_access = access;
+        self.config.prometheus_access = access;
         self
     }
 
     /// Lets people log in to the web UI at an OpenID Connect issuer. It needs [`Config::external_url`].
     pub fn with_single_sign_on(mut self, settings: SingleSignOn) -> Self {
-        self.settings.sso = Some(settings);
+        self.config.sso = Some(settings);
         self
     }
 
     /// Serves the install script, the checksums and the archives of the agent and the CLI from `folder`, below `/download/`.
     pub fn with_release_dir(mut self, folder: PathBuf) -> Self {
-        self.settings.release_dir = Some(folder);
+        self.config.release_dir = Some(folder);
         self
     }
 
     /// Obtains and renews the certificate of the HTTP listeners. `acme` must have been created with this coordinator's [`Config`].
     pub fn with_acme(mut self, acme: Acme) -> Self {
-        self.settings.acme = Some(acme);
+        self.config.acme = Some(acme);
         self
     }
 
     /// Sets whether a team's outages share one incident when many begin together. The default is `true`.
     pub const fn with_storm_grouping(mut self, is_on: bool) -> Self {
-        self.settings.groups_storms = is_on;
+        self.config.groups_storms = is_on;
         self
     }
 
     /// Sets whether [`Config::http_listen`] serves each status page at its domain even if
     /// [`Config::public_listen`] is set, or the page is from a release before 0.6.0. The default is `false`.
     pub const fn with_pages_on_http_listen(mut self, is_on: bool) -> Self {
-        self.settings.shares_http_listen = is_on;
+        self.config.shares_http_listen = is_on;
         self
     }
 
@@ -254,21 +143,20 @@ impl Coordinator {
     /// # Errors
     /// Returns a message that names the invalid setting and the fix.
     pub fn check(mut self) -> Result<Self, String> {
-        let base = self.settings.base.check();
-        self.settings.base = base.map_err(|error| error.to_string())?;
-        if let Some(folder) = self.settings.release_dir.as_ref().filter(|it| !it.is_dir()) {
+        self.config = self.config.check().map_err(|error| error.to_string())?;
+        if let Some(folder) = self.config.release_dir.as_ref().filter(|it| !it.is_dir()) {
             return Err(format!(
                 "release-dir: {} is not a directory; create it, and copy the files from `make release-agent` there",
                 folder.display()
             ));
         }
-        let has_url = self.settings.prometheus_url.is_some();
-        let token_file = self.settings.prometheus_token_file.clone();
-        self.settings.prometheus_access.check(has_url, token_file)?;
-        if let Some(sso) = &self.settings.sso {
-            sso.0.party(self.settings.external_url.as_ref())?;
+        let has_url = self.config.prometheus_url.is_some();
+        let token_file = self.config.prometheus_token_file.clone();
+        self.config.prometheus_access.check(has_url, token_file)?;
+        if let Some(sso) = &self.config.sso {
+            sso.0.party(self.config.external_url.as_ref())?;
         }
-        let cluster = self.cluster.map(|cluster| cluster.check(&self.settings));
+        let cluster = self.cluster.map(|cluster| cluster.check(&self.config));
         self.cluster = cluster.transpose()?;
         self.check_combination()?;
         Ok(self)
@@ -283,7 +171,7 @@ impl Coordinator {
             (Some(_), _, Some(_)) => Err(
                 "consumers: cannot be used with a cluster; run a single coordinator, or receive incidents through a webhook channel",
             ),
-            (Some(_), ..) if self.settings.acme.is_some() => Err(
+            (Some(_), ..) if self.config.acme.is_some() => Err(
                 "acme-domain: cannot be used with a database; let the cluster's load balancer obtain the certificate",
             ),
             _ => Ok(()),
@@ -292,13 +180,13 @@ impl Coordinator {
 
     /// Serves the manual in the web UI. `read` returns a file by its path below `docs`.
     pub fn with_manual(mut self, read: fn(&str) -> Option<&'static [u8]>) -> Self {
-        self.settings.manual = read;
+        self.config.manual = read;
         self
     }
 
     /// Sets the lines that `GET /api/v1/settings` returns for bug reports. They must hold no secret.
     pub fn with_described_settings(mut self, lines: Vec<String>) -> Self {
-        self.settings.described = lines;
+        self.config.described = lines;
         self
     }
 
@@ -324,7 +212,7 @@ impl Coordinator {
         self.check_combination().map_err(anyhow::Error::msg)?;
         let bound = self.bound.unwrap_or_else(|| oneshot::channel().0);
         if let Some(cluster) = self.cluster {
-            return Box::pin(replica::run(self.settings, cluster, shutdown, bound)).await;
+            return Box::pin(replica::run(self.config, cluster, shutdown, bound)).await;
         }
         // A local agent stops first and then cancels `stop`, so that it can upload its last results.
         let stop = match self.local_agent {
@@ -335,7 +223,7 @@ impl Coordinator {
         let agent = self.local_agent.map(|agent| (agent, shutdown.clone()));
         let has_agent = agent.is_some();
         let consumers = self.consumers.unwrap_or_default();
-        let running = run_supervised(&self.settings, agent, consumers, &supervisor, stop, bound);
+        let running = run_supervised(&self.config, agent, consumers, &supervisor, stop, bound);
         let result = Box::pin(running).await;
         if has_agent {
             shutdown.cancel();

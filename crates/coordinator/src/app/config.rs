@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use dial::{AddressPolicy, Allow, Dialer, DialerOptions, SetupError, TlsOptions};
 use ipnet::IpNet;
@@ -10,10 +11,14 @@ use url::Url;
 use crate::access::audit::AuditOutput;
 use crate::access::callers::AccessOptions;
 use crate::access::oidc_rules::Pipelines;
+use crate::access::sso::settings::SingleSignOn;
+use crate::app::acme::Acme;
 use crate::app::heartbeat::Heartbeat;
+use crate::base::upkeep::Upkeep;
+use crate::deploys::PrometheusAccess;
 use crate::history::retention::{Retention, RetentionError};
-use crate::metrics::MetricsDetail;
 use crate::metrics::push::Pushing;
+use crate::metrics::{LatencyBuckets, MetricsDetail};
 
 /// The settings of a coordinator. Validate them with [`Config::check`].
 #[derive(Debug, Clone)]
@@ -84,6 +89,21 @@ pub struct Config {
     pub prometheus_url: Option<Url>,
     /// File with a bearer token for `prometheus_url`.
     pub prometheus_token_file: Option<PathBuf>,
+
+    // The methods of `Coordinator` set these, and describe them.
+    pub(crate) acme: Option<Acme>,
+    pub(crate) described: Vec<String>,
+    pub(crate) manual: fn(&str) -> Option<&'static [u8]>,
+    pub(crate) upkeep: Arc<Upkeep>,
+    pub(crate) groups_storms: bool,
+    pub(crate) latency_buckets: LatencyBuckets,
+    pub(crate) notification_proxy: Option<notify::NotificationProxy>,
+    pub(super) outbound_proxy: Option<agent::ProbeProxy>,
+    pub(crate) probe_proxy: Option<agent::ProbeProxy>,
+    pub(crate) prometheus_access: PrometheusAccess,
+    pub(crate) release_dir: Option<PathBuf>,
+    pub(crate) shares_http_listen: bool,
+    pub(super) sso: Option<SingleSignOn>,
 }
 
 /// The storage backend of a coordinator.
@@ -214,6 +234,19 @@ impl Config {
             public_listen: None,
             prometheus_url: None,
             prometheus_token_file: None,
+            acme: None,
+            described: Vec::new(),
+            manual: |_| None,
+            upkeep: Arc::default(),
+            groups_storms: true,
+            latency_buckets: LatencyBuckets::default(),
+            shares_http_listen: false,
+            notification_proxy: None,
+            outbound_proxy: None,
+            probe_proxy: None,
+            prometheus_access: PrometheusAccess::default(),
+            release_dir: None,
+            sso: None,
         }
     }
 

@@ -49,7 +49,7 @@ impl DataPlane {
     pub(super) fn new(
         store: DynStore,
         ledger: Ledger,
-        config: &super::Settings,
+        config: &super::Config,
         push_targets: Arc<PushTargets>,
         shutdown: CancellationToken,
     ) -> (Self, mpsc::Receiver<Request>) {
@@ -127,7 +127,7 @@ impl DataPlane {
 }
 
 /// Opens the queues of the push targets, on disk if there is a data directory.
-pub(super) fn push_targets(config: &super::Settings) -> anyhow::Result<Arc<PushTargets>> {
+pub(super) fn push_targets(config: &super::Config) -> anyhow::Result<Arc<PushTargets>> {
     let data_dir = match &config.storage {
         Storage::Embedded { folder, .. } => Some(folder.as_path()),
         Storage::Memory(_) => None,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use store::DynStore;
 
-use super::builder::Settings;
+use super::config::Config;
 use crate::base::tasks::TaskGroup;
 use crate::control::changes::{Changes, RETENTION_CONSUMER, Retention};
 use crate::control::feed::FeedConsumers;
@@ -23,7 +23,7 @@ use crate::status::access_histories::AccessHistories;
 /// The components on which the services are built.
 pub(super) struct Parts<'a> {
     pub(super) clients: &'a Clients,
-    pub(super) config: &'a Settings,
+    pub(super) config: &'a Config,
     pub(super) is_replica: bool,
     pub(super) store: &'a DynStore,
     pub(super) resources: &'a Arc<Resources>,

@@ -59,6 +59,7 @@ impl LocalAgent {
             coordinators: Vec::new(),
             token: None,
             link_proxy: None,
+            probe_proxy: None,
             name_servers: Vec::new(),
             allow: coordinator.allow.clone(),
             extra_roots: coordinator.extra_roots.clone(),

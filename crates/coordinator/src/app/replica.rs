@@ -23,7 +23,6 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::builder::Settings;
 use super::config::Config;
 use super::listeners::{self, Bound, Listeners};
 use crate::base::clock::unix_ms;
@@ -51,7 +50,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The parts of a replica that outlive its terms.
 struct Process {
-    config: Settings,
+    config: Config,
     cluster: Cluster,
     contact: Contact,
     addresses: Bound,
@@ -84,7 +83,7 @@ impl Process {
 /// Runs a replica of `cluster` until `shutdown` is cancelled, and then hands its shards to the
 /// other replicas. Losing the database is not an error: the replica joins again when it is back.
 pub(super) async fn run(
-    config: Settings,
+    config: Config,
     cluster: Cluster,
     shutdown: CancellationToken,
     bound: oneshot::Sender<Bound>,

@@ -2,7 +2,7 @@
 
 use store::{DynStore, Store as _, StoreError, Transaction};
 
-use super::builder::Settings;
+use super::config::Config;
 use crate::base::public_names::{OlderPage, PrivateNames};
 use crate::base::table::{OnCorrupt, Table};
 use crate::resources::storage::status_pages;
@@ -32,7 +32,7 @@ pub(super) async fn record_older_pages(store: &DynStore) -> Result<(), StoreErro
 
 /// Returns the names at which `http-listen` never serves status pages.
 pub(super) async fn private_names(
-    config: &Settings,
+    config: &Config,
     store: &DynStore,
 ) -> Result<PrivateNames, StoreError> {
     let name = match &config.external_url {

@@ -10,7 +10,7 @@ use notify::{Attempt, Sender};
 use store::{Collection, Store as _, Transaction};
 use tokio::task::JoinSet;
 
-use super::builder::Settings;
+use super::config::Config;
 use crate::base::clock::unix_ms;
 use crate::state::AppState;
 
@@ -33,7 +33,7 @@ fn now() -> u64 {
 }
 
 impl StoreWatch {
-    pub(super) fn new(config: &Settings) -> anyhow::Result<Self> {
+    pub(super) fn new(config: &Config) -> anyhow::Result<Self> {
         Ok(Self {
             alarm: StoreAlarm::default(),
             sender: Sender::new(config.outbound_dialer()?)

@@ -9,7 +9,7 @@ use store::DynStore;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::builder::Settings;
+use super::config::Config;
 use super::data_plane::DataPlane;
 use super::features::{self, Parts};
 use crate::access::audit::AuditLog;
@@ -51,7 +51,7 @@ use crate::status::reader::StatusReader;
 
 /// What a control plane is built on.
 pub(super) struct Inputs<'a> {
-    pub(super) config: &'a Settings,
+    pub(super) config: &'a Config,
     pub(super) data: &'a DataPlane,
     /// The store for the control plane's own writes.
     pub(super) store: DynStore,
@@ -124,7 +124,7 @@ pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
 
 /// The components that services of more than one group need. It is dropped after startup.
 struct Wiring<'a> {
-    config: &'a Settings,
+    config: &'a Config,
     data: &'a DataPlane,
     owners: Option<Arc<Owners>>,
     store: DynStore,

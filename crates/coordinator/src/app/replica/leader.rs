@@ -17,7 +17,7 @@ use super::leases::LeasesError;
 use super::{Process, upgrade};
 use crate::access::keys::FILE_ID;
 use crate::app::background::{self, ControlTasks};
-use crate::app::builder::Settings;
+use crate::app::config::Config;
 use crate::app::data_plane::DataPlane;
 use crate::app::listeners::{self, Incoming, Public};
 use crate::app::{features, loading, wiring};
@@ -177,7 +177,7 @@ impl ControlPlane {
         &self,
         store: DynStore,
         owners: &Arc<Owners>,
-    ) -> anyhow::Result<(Arc<AppState>, Settings)> {
+    ) -> anyhow::Result<(Arc<AppState>, Config)> {
         let mut config = self.process.config.clone();
         let is_missing = config
             .admin_key_file
@@ -191,7 +191,7 @@ impl ControlPlane {
             tracing::warn!(
                 "admin-key-file: the file is missing, so the cluster keeps its current admin key; give every replica the same file"
             );
-            config.base.admin_key_file = None;
+            config.admin_key_file = None;
         }
         let inputs = wiring::Inputs {
             config: &config,
@@ -211,7 +211,7 @@ impl ControlPlane {
     async fn serve(
         &self,
         state: Arc<AppState>,
-        config: &Settings,
+        config: &Config,
         owners: Arc<Owners>,
         supervisor: &Supervisor,
     ) -> anyhow::Result<()> {
@@ -288,7 +288,7 @@ impl ControlPlane {
     async fn load(
         &self,
         state: &Arc<AppState>,
-        config: &Settings,
+        config: &Config,
         owners: &Owners,
         renewer: &mut TaskGroup,
     ) -> anyhow::Result<()> {

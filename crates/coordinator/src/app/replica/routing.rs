@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::Process;
 use crate::access::callers::Access;
 use crate::api::front::Front;
-use crate::app::builder::Settings;
+use crate::app::config::Config;
 use crate::app::listeners::Incoming;
 use crate::app::shared_port;
 use crate::base::public_names::PrivateNames;
@@ -71,7 +71,7 @@ pub(super) fn spawn_servers(
 
 /// Returns the status pages, and the names at which `http-listen` does not serve them.
 pub(super) async fn read_pages(
-    config: &Settings,
+    config: &Config,
     store: &PostgresStore,
 ) -> Result<(resource::ResourceSet, PrivateNames), store::StoreError> {
     let shared = DynStore::new(store.clone());

@@ -16,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::Member;
 use crate::app::background::{ControlTasks, DataTasks};
-use crate::app::builder::Settings;
 use crate::app::config::{Config, Storage};
 use crate::app::data_plane::{DataPlane, push_targets};
 use crate::app::listeners::Bound;
@@ -55,7 +54,7 @@ impl InProcess {
     /// # Errors
     /// Returns an error if the coordinator cannot start.
     pub async fn start(store: MemoryStore, admin_key_file: &Path) -> anyhow::Result<Self> {
-        let config = Settings::from(Config::new(ADDRESS, ADDRESS, Storage::Memory(store)));
+        let config = Config::new(ADDRESS, ADDRESS, Storage::Memory(store));
         let shutdown = CancellationToken::new();
         let supervisor = Supervisor::new(shutdown.clone());
         let (store, ledger) = take_over_store(&config, None).await?;

@@ -96,7 +96,7 @@ fn main() -> ExitCode {
 /// The program embeds the manual, so that an edit of a page does not compile the library again.
 static MANUAL: include_dir::Dir<'_> = include_dir::include_dir!("$CARGO_MANIFEST_DIR/../../docs");
 
-/// Builds and validates the coordinator. Settings that [`Config`] lacks are applied here.
+/// Builds and validates the coordinator.
 fn coordinator(settings: &Settings<Cli>) -> Result<Coordinator, String> {
     let (cli, mut config) = (&settings.cli, config(settings)?);
     let acme = cli.acme.apply(&mut config)?;
