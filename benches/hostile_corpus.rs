@@ -154,22 +154,12 @@ async fn probe(request: &ProbeRequest, ca_files: &[String]) -> anyhow::Result<Me
         ..DialerOptions::default()
     })?;
     let job = probe::Job {
-        health: None,
-        contact: probe::Contact::default(),
-        network: probe::Network::default(),
-        plan,
-        headers: http::HeaderMap::new(),
-        origin,
-        proxy: None,
         alpn: if behaviour.is_h3() {
             Alpn::Http3
         } else {
             Alpn::Any
         },
-        authorizer: None,
-        is_renewed: false,
-        examines_walls: false,
-        wall: telemetry::clock::wall(),
+        ..probe::Job::new(plan, origin, telemetry::clock::wall())
     };
     let (report, _) = probe::run(&dialer, job, &CancellationToken::new()).await;
     Ok(Measurement {

@@ -163,25 +163,17 @@ impl Probe {
     /// system CA certificates.
     pub async fn run_with_dialer(self, dialer: &Dialer) -> (Report, Option<EraRecord>) {
         let job = probe::Job {
-            contact: probe::Contact::default(),
-            plan: self.plan,
             headers: self.headers,
-            origin: self.origin,
             proxy: self.proxy,
             network: self.network,
             health: self.health,
             alpn: self.alpn,
             authorizer: self.authorizer,
-            is_renewed: false,
             examines_walls: self.examines_walls,
-            wall: telemetry::clock::wall(),
-        };
-        let extras = probe::Extras {
             checks_other_era: self.checks_both_eras,
-            ..Default::default()
+            ..probe::Job::new(self.plan, self.origin, telemetry::clock::wall())
         };
-        let surveyed = Box::pin(probe::run_with(dialer, job, &extras, &self.cancel)).await;
-        let probe::Survey { report, era, .. } = surveyed.survey;
+        let (report, era) = Box::pin(probe::run(dialer, job, &self.cancel)).await;
         assert_eq!(
             report.total_us,
             report.steps.iter().map(|step| step.total_us).sum::<u64>(),

@@ -115,8 +115,7 @@ impl Item {
     pub(crate) fn confirmation(&self, with_calls: bool) -> Plan {
         let mut plan = self.plan();
         // Some servers ask for a login only when a tool is called.
-        let with_calls =
-            with_calls || self.spec.template.extras.login.is_some() && !plan.has_credential;
+        let with_calls = with_calls || self.spec.template.login.is_some() && !plan.has_credential;
         let mut repeatable = self.spec.repeatable.iter();
         plan.calls
             .retain(|_| with_calls && repeatable.next().is_some_and(|repeatable| *repeatable));
@@ -154,10 +153,10 @@ impl Item {
     /// Returns `true` if both items have the same headers, including credentials, and the same
     /// settings for the unauthenticated check, the login check, errors in results and the other era.
     pub(crate) fn has_same_auth(&self, other: &Self) -> bool {
-        let (own, others) = (&self.spec.template.extras, &other.spec.template.extras);
-        self.spec.template.headers() == other.spec.template.headers()
+        let (own, others) = (&self.spec.template, &other.spec.template);
+        own.headers() == others.headers()
             && own.login_watch.is_some() == others.login_watch.is_some()
-            && own.options.error_rule == others.options.error_rule
+            && own.plan.error_rule == others.plan.error_rule
             && self.checks_auth == other.checks_auth
             && self.is_gated == other.is_gated
             && self.deploy_mark == other.deploy_mark

@@ -71,10 +71,9 @@ pub use sequence::evidence::{
     RawResponse, idempotent_tools, sent_arguments, take_failing_response,
 };
 pub use sequence::list_changes::{ListWait, read_lists};
-pub use sequence::options::PlanOptions;
 pub use sequence::paused_calls::PausedCalls;
 pub use sequence::reads::Read;
-pub use sequence::start::{challenge_request, with_depth};
+pub use sequence::start::challenge_request;
 pub use sequence::widgets::{
     WidgetBody, WidgetNaming, WidgetRead, WidgetResource, take_widgets, widget_uris,
 };

@@ -8,8 +8,9 @@ use model::instance::InstanceSpec;
 use model::monitor::CallSpec;
 use model::{CheckId, EraPolicy, ListKind, Profile, Severity, TargetUrl, TraceId};
 
-use crate::EraRecord;
+use crate::additions::Addition;
 use crate::limits::CLOSE_TIMEOUT;
+use crate::{EraRecord, ErrorRule, ListWait, PausedCalls, Read};
 
 /// The `clientInfo` that the probe sends. All agents in a mesh send the same value, so that the
 /// server treats every region alike.
@@ -139,6 +140,20 @@ pub struct Plan {
     /// The wall-clock time at the start of the probe, since the Unix epoch. Used to interpret a
     /// `Retry-After` date when the response has no `Date` header.
     pub wall: Option<Duration>,
+    /// The resources and prompts to fetch.
+    pub reads: Vec<Read>,
+    /// Which results that are plainly errors fail the probe.
+    pub error_rule: ErrorRule,
+    /// The tools that are not called after an assertion that was not checked, because it may guard them.
+    pub unrepeatable_tools: Vec<String>,
+    /// What real applications would add to the requests.
+    pub additions: Vec<&'static Addition>,
+    /// When to wait for a change of the tool list.
+    pub list_wait: ListWait,
+    /// Set while no tool may be called.
+    pub paused_calls: Option<PausedCalls>,
+    /// Whether [`Self::trace`] is also sent as the HTTP header `traceparent`.
+    pub sends_trace_header: bool,
 }
 
 impl Plan {
@@ -178,6 +193,29 @@ impl Plan {
             client,
             trace: None,
             wall: None,
+            reads: Vec::new(),
+            error_rule: ErrorRule::Never,
+            unrepeatable_tools: Vec::new(),
+            additions: Vec::new(),
+            list_wait: ListWait::NEVER,
+            paused_calls: None,
+            sends_trace_header: false,
+        }
+    }
+
+    /// Returns the plan for a session beside the probe's own, such as one for a single address.
+    /// It leaves out what only the probe's own session sends or judges.
+    #[must_use]
+    pub fn for_side_session(self) -> Self {
+        Self {
+            reads: Vec::new(),
+            error_rule: ErrorRule::Never,
+            unrepeatable_tools: Vec::new(),
+            additions: Vec::new(),
+            list_wait: ListWait::NEVER,
+            paused_calls: None,
+            sends_trace_header: false,
+            ..self
         }
     }
 

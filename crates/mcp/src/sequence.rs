@@ -21,7 +21,6 @@ mod input;
 pub(crate) mod list_changes;
 mod listener;
 mod missing_tool;
-pub(crate) mod options;
 mod origins;
 mod outcome;
 pub(crate) mod paused_calls;
@@ -80,7 +79,6 @@ pub struct Sequence {
     deadline: Instant,
     next_exchange: u32,
     next_id: i64,
-    paused_calls: Option<paused_calls::PausedCalls>,
     detection: Detection,
     /// Whether the server was remembered as too old for a modern request.
     was_old: bool,
@@ -108,10 +106,7 @@ pub struct Sequence {
     trials: VecDeque<strict::Trial>,
     /// Whether to skip all trials, after a rate limit, the total timeout or a rejected `ping`.
     skips_trials: bool,
-    /// The resources and prompts to fetch.
-    reads: Vec<reads::Read>,
     reads_done: usize,
-    error_rule: error_results::ErrorRule,
     /// The origin whose requests get the header `traceparent`, if the monitor enables that.
     traced_origin: Option<url::Origin>,
     widgets: widgets::Widgets,

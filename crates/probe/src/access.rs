@@ -246,7 +246,7 @@ pub(crate) fn record_token_failure(
 /// Builds a failed sequence for a target that did not respond to the challenge request. That
 /// request stands for a probe's first one, so its failure is reported as the probe's.
 pub(crate) fn unanswered_sequence(plan: &Plan, refusal: &Refusal, since: Instant) -> Sequence {
-    let mut plan = plan.clone();
+    let mut plan = plan.clone().for_side_session();
     // Disable era fallback and cleanup calls, so that the first failure ends the sequence.
     (plan.era, plan.known) = (EraPolicy::Modern, None);
     plan.calls.clear();

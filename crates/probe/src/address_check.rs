@@ -5,7 +5,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use dial::{Dialer, Progress};
-use mcp::PlanOptions;
 use model::{Reason, Report};
 use tokio_util::sync::CancellationToken;
 
@@ -46,6 +45,6 @@ pub async fn probe_at(
 ) -> Report {
     let endpoint =
         driver::endpoint(dialer, job, &job.plan.url).map(|endpoint| endpoint.pinned(address));
-    let probed = driver::run_sequence(dialer, job, PlanOptions::NONE, endpoint, None, cancel).await;
-    report::assemble(*probed, None).survey.report
+    let probed = driver::run_sequence(dialer, job, endpoint, None, cancel).await;
+    report::assemble(*probed, None).report
 }

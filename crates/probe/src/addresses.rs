@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use dial::{Dialer, Endpoint};
-use mcp::{Findings, PlanOptions};
+use mcp::Findings;
 use model::report::{AddressReport, Difference, DifferenceKind as Kind};
 use model::{CheckId, Outcome, Report, Step};
 use tokio::task::JoinSet;
@@ -49,17 +49,11 @@ pub(crate) async fn probe_each(
             let (dialer, cancel) = (dialer.clone(), cancel.clone());
             let (job, endpoint) = (single_address_job(job), endpoint.clone().pinned(ip));
             probes.spawn(async move {
-                let sequence = driver::run_sequence(
-                    &dialer,
-                    &job,
-                    PlanOptions::NONE,
-                    Some(endpoint.clone()),
-                    None,
-                    &cancel,
-                );
+                let sequence =
+                    driver::run_sequence(&dialer, &job, Some(endpoint.clone()), None, &cancel);
                 let probed = sequence.await;
                 let challenges = probed.challenges.clone().unwrap_or_default();
-                let report = report::assemble(*probed, None).survey.report;
+                let report = report::assemble(*probed, None).report;
                 // A probe with a credential cannot tell whether authentication is required.
                 let mut requirement = if job.plan.has_credential {
                     let check = unauthenticated::check(&dialer, &job, endpoint);
@@ -96,6 +90,7 @@ pub(crate) async fn probe_each(
 /// Returns the job for a single address, without the TLS resumption and health checks.
 fn single_address_job(job: &Job) -> Job {
     let mut job = job.clone();
+    job.plan = job.plan.for_side_session();
     job.network.tls_resumption = false;
     job.health = None;
     job

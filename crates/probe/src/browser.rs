@@ -16,7 +16,7 @@ use http::header::{
     USER_AGENT,
 };
 use http::{HeaderMap, HeaderValue, Method};
-use mcp::{Depth, ExchangeId, Head, PlanOptions, Request, Sequence, with_depth};
+use mcp::{Depth, ExchangeId, Head, Request, Sequence};
 use model::expect::WebOrigin;
 use model::login::is_only_login;
 use model::{CheckId, Era, EraPolicy, MonitorSpec, Report, Severity, lacks_legacy_era};
@@ -208,7 +208,7 @@ impl Visit<'_> {
         plan.lists.clear();
 
         let first_id = fastrand::u32(Sequence::FIRST_IDS);
-        let sequence = with_depth(plan, Depth::Standard, PlanOptions::NONE, first_id, now());
+        let sequence = Sequence::with_depth(plan, Depth::Standard, first_id, now());
         let mut sequence = Box::new(sequence);
         event_loop.log = Some(ExchangeLog::default());
         event_loop.run(&mut sequence, self.cancel).await;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use dial::Dialer;
-use mcp::{Addition, Part, PlanOptions};
+use mcp::{Addition, Part};
 use model::login::is_only_login;
 use model::{
     Application, CheckId, Class, Era, EraPolicy, MonitorDefinition, Profile, Reason, Report,
@@ -16,8 +16,6 @@ use model::{
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
-use crate::job::Extras;
-use crate::report::Surveyed;
 use crate::{Job, Survey, driver, entry, late_finding, other_era};
 
 /// No check has an ID of its own, because older releases reject a result with an unknown one.
@@ -157,16 +155,15 @@ impl ClientCheck {
     pub(crate) async fn survey(
         &self,
         dialer: &Dialer,
-        job: Job,
-        extras: &Extras,
+        job: &Job,
         cancel: &CancellationToken,
-    ) -> Surveyed {
+    ) -> Survey {
         let began = now();
-        let mut with_meta = extras.clone();
-        with_meta.options.additions = self.select(|addition| step_of(addition).is_some());
-        let mut surveyed = entry::survey(dialer, job.clone(), &with_meta, cancel).await;
+        let mut with_meta = job.clone();
+        with_meta.plan.additions = self.select(|addition| step_of(addition).is_some());
+        let mut survey = entry::survey_eras(dialer, &with_meta, cancel).await;
 
-        let report = &surveyed.survey.report;
+        let report = &survey.report;
         let failed = report.failed_step().map(|step| step.step);
         let sent = self.select(|addition| {
             failed.is_some()
@@ -183,34 +180,34 @@ impl ClientCheck {
                 .plan
                 .total_timeout
                 .saturating_sub(extra.saturating_duration_since(began));
-            let repeated = entry::survey(dialer, bare, extras, cancel).await;
-            if !has_succeeded(&repeated.survey.report) {
-                surveyed.readings.clients = Some(ClientSupport::Unknown);
-                return surveyed;
+            let repeated = entry::survey_eras(dialer, &bare, cancel).await;
+            if !has_succeeded(&repeated.report) {
+                survey.readings.clients = Some(ClientSupport::Unknown);
+                return survey;
             }
-            surveyed = repeated;
-            surveyed.readings.untimed += extra.saturating_duration_since(began);
+            survey = repeated;
+            survey.readings.untimed += extra.saturating_duration_since(began);
             extra = now();
             ClientSupport::Rejected(rejection)
         } else if is_judged {
             ClientSupport::Accepted
         } else {
-            return surveyed;
+            return survey;
         };
 
         let deadline = began + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let sessions = Sessions {
             dialer,
-            job: &job,
+            job,
             deadline,
             cancel,
         };
         if !matches!(&support, ClientSupport::Rejected(rejection) if self.degrades(rejection)) {
-            support = support.or(self.check_handshakes(&sessions, &surveyed.survey).await);
+            support = support.or(self.check_handshakes(&sessions, &survey).await);
         }
-        surveyed.readings.clients = Some(support);
-        surveyed.readings.untimed += now().saturating_duration_since(extra);
-        surveyed
+        survey.readings.clients = Some(support);
+        survey.readings.untimed += now().saturating_duration_since(extra);
+        survey
     }
 
     /// Returns whether a rejection affects a required application.
@@ -342,18 +339,10 @@ impl Sessions<'_> {
             job.network.all_addresses,
             job.examines_walls,
         ) = (false, false, false);
-        let options = PlanOptions {
-            additions: additions.to_vec(),
-            ..PlanOptions::default()
-        };
+        job.plan.additions = additions.to_vec();
 
-        let session = Box::pin(driver::survey_with_response(
-            self.dialer,
-            &job,
-            &options,
-            self.cancel,
-        ));
-        let report = session.await.survey.report;
+        let session = Box::pin(driver::survey(self.dialer, &job, self.cancel));
+        let report = session.await.report;
         if report.outcome.reason().is_none() {
             return ClientSupport::Accepted;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use auth::Authorizer;
 use dial::{Dialer, EgressProxy, Endpoint};
 use http::header::USER_AGENT;
-use mcp::{Depth, PlanOptions, Sequence, with_depth};
+use mcp::{Depth, Sequence};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -18,36 +18,28 @@ use crate::h3::IS_BUILT as HAS_HTTP3;
 use crate::job::Job;
 use crate::link::Link;
 use crate::observer::Facts;
-use crate::report::{self, NotStarted, Probed, Survey, Surveyed};
+use crate::report::{self, NotStarted, Probed, Survey};
 use crate::{addresses, health, http3_probe, redact};
 
 /// Timeout for the second TLS handshake, which only tests session resumption.
 const RESUMPTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs the sequence of one era, with a token if the job needs one.
-pub(crate) async fn survey_with_response(
-    dialer: &Dialer,
-    job: &Job,
-    options: &PlanOptions,
-    cancel: &CancellationToken,
-) -> Surveyed {
+pub(crate) async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> Survey {
     // The futures of optional work are boxed in this module. Every probe would otherwise allocate
     // and copy the space that they need.
     match &job.authorizer {
-        None => attempt(dialer, job, options, Access::default(), cancel).await,
-        Some(authorizer) => {
-            Box::pin(survey_with_token(dialer, job, options, authorizer, cancel)).await
-        }
+        None => attempt(dialer, job, Access::default(), cancel).await,
+        Some(authorizer) => Box::pin(survey_with_token(dialer, job, authorizer, cancel)).await,
     }
 }
 
 async fn survey_with_token(
     dialer: &Dialer,
     original_job: &Job,
-    options: &PlanOptions,
     authorizer: &Authorizer,
     cancel: &CancellationToken,
-) -> Surveyed {
+) -> Survey {
     let mut job = original_job.clone();
     let authorized = authorize(dialer, &mut job, authorizer, cancel).await;
     let access = match authorized {
@@ -59,16 +51,16 @@ async fn survey_with_token(
     };
 
     let may_be_stale = access.may_be_stale;
-    let surveyed = attempt(dialer, &job, options, access, cancel).await;
-    if !(may_be_stale && is_token_rejected(&surveyed.survey.report)) {
-        return surveyed;
+    let survey = attempt(dialer, &job, access, cancel).await;
+    if !(may_be_stale && is_token_rejected(&survey.report)) {
+        return survey;
     }
 
     // The token may have expired early or been revoked. Retry once with a new one.
     authorizer.reject();
     let mut job = original_job.clone();
     match authorize(dialer, &mut job, authorizer, cancel).await {
-        Ok(access) => attempt(dialer, &job, options, access, cancel).await,
+        Ok(access) => attempt(dialer, &job, access, cancel).await,
         Err(ended) => report::without_token(job, ended),
     }
 }
@@ -80,7 +72,7 @@ async fn site_outage(
     job: &Job,
     ended: &NotStarted,
     cancel: &CancellationToken,
-) -> Option<Surveyed> {
+) -> Option<Survey> {
     let NotStarted::Refused(refusal, access) = ended else {
         return None;
     };
@@ -93,9 +85,10 @@ async fn site_outage(
     }
 
     let mut job = job.clone();
+    job.plan = job.plan.for_side_session();
     job.plan.calls.clear();
-    let surveyed = attempt(dialer, &job, PlanOptions::NONE, Access::default(), cancel).await;
-    (surveyed.survey.report.outcome.reason() == Some(Reason::Client4xx)).then_some(surveyed)
+    let survey = attempt(dialer, &job, Access::default(), cancel).await;
+    (survey.report.outcome.reason() == Some(Reason::Client4xx)).then_some(survey)
 }
 
 pub(crate) async fn authorize(
@@ -124,14 +117,8 @@ fn is_token_rejected(report: &Report) -> bool {
 }
 
 /// Runs the probe and its optional extra probes, all with the job's current credential.
-async fn attempt(
-    dialer: &Dialer,
-    job: &Job,
-    options: &PlanOptions,
-    access: Access,
-    cancel: &CancellationToken,
-) -> Surveyed {
-    let (probed, comparison) = collect(dialer, job, options, access, cancel).await;
+async fn attempt(dialer: &Dialer, job: &Job, access: Access, cancel: &CancellationToken) -> Survey {
+    let (probed, comparison) = collect(dialer, job, access, cancel).await;
     report::assemble(*probed, comparison)
 }
 
@@ -139,7 +126,6 @@ async fn attempt(
 pub(crate) async fn collect(
     dialer: &Dialer,
     job: &Job,
-    options: &PlanOptions,
     access: Access,
     cancel: &CancellationToken,
 ) -> (Box<Probed>, Option<addresses::Comparison>) {
@@ -149,7 +135,7 @@ pub(crate) async fn collect(
     let has_extra_probes = (job.network.alt_svc && HAS_HTTP3) || job.network.all_addresses;
     let direct = direct.filter(|_| has_extra_probes).cloned();
     let began = now();
-    let mut probed = run_sequence(dialer, job, options, endpoint, None, cancel).await;
+    let mut probed = run_sequence(dialer, job, endpoint, None, cancel).await;
     let mut comparison = None;
     match &direct {
         Some(endpoint) if job.network.alt_svc && HAS_HTTP3 => {
@@ -209,15 +195,14 @@ pub(crate) async fn run_check(
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Survey> {
-    let probed = collect_check(dialer, job, PlanOptions::NONE, depth, cancel).await?;
-    Some(report::assemble(*probed, None).survey)
+    let probed = collect_check(dialer, job, depth, cancel).await?;
+    Some(report::assemble(*probed, None))
 }
 
 /// Like [`run_check`], but stops before the report is built.
 pub(crate) async fn collect_check(
     dialer: &Dialer,
     mut job: Job,
-    options: &PlanOptions,
     depth: Depth,
     cancel: &CancellationToken,
 ) -> Option<Box<Probed>> {
@@ -227,7 +212,7 @@ pub(crate) async fn collect_check(
             .ok()?;
     }
     let endpoint = endpoint(dialer, &job, &job.plan.url);
-    let probed = run_sequence(dialer, &job, options, endpoint, Some(depth), cancel).await;
+    let probed = run_sequence(dialer, &job, endpoint, Some(depth), cancel).await;
     Some(probed)
 }
 
@@ -237,20 +222,16 @@ pub(crate) async fn collect_check(
 pub(crate) fn run_sequence<'a>(
     dialer: &'a Dialer,
     job: &'a Job,
-    options: &'a PlanOptions,
     endpoint: Option<Endpoint>,
     check: Option<Depth>,
     cancel: &'a CancellationToken,
 ) -> Pin<Box<dyn Future<Output = Box<Probed>> + Send + 'a>> {
-    Box::pin(drive_sequence(
-        dialer, job, options, endpoint, check, cancel,
-    ))
+    Box::pin(drive_sequence(dialer, job, endpoint, check, cancel))
 }
 
 async fn drive_sequence(
     dialer: &Dialer,
     job: &Job,
-    options: &PlanOptions,
     endpoint: Option<Endpoint>,
     check: Option<Depth>,
     cancel: &CancellationToken,
@@ -270,7 +251,7 @@ async fn drive_sequence(
         .or_insert_with(|| job.contact.user_agent());
     let depth = check.unwrap_or(Depth::Standard);
     let first_id = fastrand::u32(Sequence::FIRST_IDS);
-    let mut sequence = Box::new(with_depth(plan.clone(), depth, options, first_id, started));
+    let mut sequence = Box::new(Sequence::with_depth(plan.clone(), depth, first_id, started));
     let mut facts = Facts::default();
     let mut elapsed = Duration::ZERO;
     let mut received_bytes = 0;

@@ -4,99 +4,100 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use dial::{Dialer, RebindingGuard};
-use model::{Era, EraPolicy, lacks_legacy_era};
+use mcp::EraRecord;
+use model::{Era, EraPolicy, Report, lacks_legacy_era};
 use tokio_util::sync::CancellationToken;
 
 use crate::browser::{BrowserCheck, BrowserSupport};
 use crate::client_check::ClientSupport;
 use crate::clock::now;
-use crate::job::Extras;
-use crate::report::Surveyed;
+use crate::report::Survey;
 use crate::{Job, late_finding, login, other_era};
 
-/// Runs one probe with its `extras`. It never returns an error; failures are part of the report.
-///
-/// When `cancel` fires, the probe closes its sessions on the server and ends early.
-pub async fn run_with(
+/// Runs one probe like [`survey`], and returns only the report and the negotiation result, which
+/// is for use in an [`mcp::EraCache`].
+pub async fn run(
     dialer: &Dialer,
     job: Job,
-    extras: &Extras,
     cancel: &CancellationToken,
-) -> Surveyed {
+) -> (Report, Option<EraRecord>) {
+    let Survey { report, era, .. } = survey(dialer, &job, cancel).await;
+    (report, era)
+}
+
+/// Runs one probe with all checks of its job. It never returns an error; failures are part of the report.
+///
+/// When `cancel` fires, the probe closes its sessions on the server and ends early.
+pub async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> Survey {
     let dialer = &RebindingGuard::attach(dialer);
     let began = now();
-    let checks_other_era = extras.checks_other_era && job.plan.era == EraPolicy::Auto;
-    let browser = extras.browser.as_ref();
-    let browser = browser.map(|check| (check, Box::new(job.clone())));
-    let mut surveyed = match &extras.clients {
+    let checks_other_era = job.checks_other_era && job.plan.era == EraPolicy::Auto;
+    let mut survey = match &job.clients {
         Some(check) => {
-            let checked: Erased<'_> = Box::pin(check.survey(dialer, job, extras, cancel));
-            let mut surveyed = checked.await;
-            if let Some(ClientSupport::Rejected(rejection)) = &surveyed.readings.clients {
-                check.report(rejection, &mut surveyed.survey.report);
+            let checked: Erased<'_> = Box::pin(check.survey(dialer, job, cancel));
+            let mut survey = checked.await;
+            if let Some(ClientSupport::Rejected(rejection)) = &survey.readings.clients {
+                check.report(rejection, &mut survey.report);
             }
-            surveyed
+            survey
         }
-        None if extras.checks_other_era => survey(dialer, job, extras, cancel).await,
-        None => login::survey(dialer, &job, extras, cancel).await,
+        None if job.checks_other_era => survey_eras(dialer, job, cancel).await,
+        None => login::survey(dialer, job, cancel).await,
     };
 
-    if let Some((check, job)) = browser {
-        surveyed = check_browser(check, dialer, job, began, surveyed, cancel).await;
+    if let Some(check) = &job.browser {
+        survey = check_browser(check, dialer, job, began, survey, cancel).await;
     }
 
-    let report = &mut surveyed.survey.report;
+    let report = &mut survey.report;
     let has_legacy_era =
         report.era == Some(Era::Legacy) || (checks_other_era && !lacks_legacy_era(report));
-    if extras.requires_first_page && has_legacy_era {
+    if job.requires_first_page && has_legacy_era {
         late_finding::require_first_page(report);
     }
-    if let Some(quota) = surveyed.readings.quota.being_used_up()
+    if let Some(quota) = survey.readings.quota.being_used_up()
         && report.outcome.reason().is_none()
     {
         late_finding::note_quota(report, quota);
     }
-    surveyed
+    survey
 }
 
 /// Adds the check of browsers to a probe, in the time that the probe has left.
 fn check_browser<'a>(
     check: &'a BrowserCheck,
     dialer: &'a Dialer,
-    job: Box<Job>,
+    job: &'a Job,
     began: Instant,
-    mut surveyed: Surveyed,
+    mut survey: Survey,
     cancel: &'a CancellationToken,
 ) -> Erased<'a> {
     Box::pin(async move {
         let deadline = began + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let started = now();
-        let support = check
-            .run(dialer, &job, &surveyed.survey, deadline, cancel)
-            .await;
+        let support = check.run(dialer, job, &survey, deadline, cancel).await;
 
         if let Some(BrowserSupport::Blocked(cause)) = &support {
-            check.report(cause, &mut surveyed.survey.report);
+            check.report(cause, &mut survey.report);
         }
-        surveyed.readings.browser = support;
-        surveyed.readings.untimed += now().saturating_duration_since(started);
-        surveyed
+        survey.readings.browser = support;
+        survey.readings.untimed += now().saturating_duration_since(started);
+        survey
     })
 }
 
 /// The full type of such a future would exceed the recursion limit of callers.
-type Erased<'a> = Pin<Box<dyn Future<Output = Surveyed> + Send + 'a>>;
+type Erased<'a> = Pin<Box<dyn Future<Output = Survey> + Send + 'a>>;
 
-/// Runs a probe with all its `extras` except the check of real clients' requests.
-pub(crate) fn survey<'a>(
+/// Runs a probe with the checks of its login and of the other era, but without imitating other clients.
+pub(crate) fn survey_eras<'a>(
     dialer: &'a Dialer,
-    job: Job,
-    extras: &'a Extras,
+    job: &'a Job,
     cancel: &'a CancellationToken,
 ) -> Erased<'a> {
-    if extras.checks_other_era {
-        Box::pin(other_era::survey(dialer, job, extras, cancel))
+    if job.checks_other_era {
+        Box::pin(other_era::survey(dialer, job.clone(), cancel))
     } else {
-        Box::pin(async move { login::survey(dialer, &job, extras, cancel).await })
+        Box::pin(login::survey(dialer, job, cancel))
     }
 }

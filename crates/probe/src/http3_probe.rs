@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use dial::{Alpn, Dialer, Endpoint, Origin};
-use mcp::{Findings, Plan, PlanOptions};
+use mcp::{Findings, Plan};
 use model::report::{Alternative, Http3Report};
 use model::{CheckId, Outcome, Step};
 use tokio_util::sync::CancellationToken;
@@ -28,6 +28,7 @@ pub(crate) async fn probe(
     let alternative = advertised.find(|item| item.protocol == "h3")?;
     let (host, port) = host_and_port(alternative)?;
     let mut job = job.clone();
+    job.plan = job.plan.for_side_session();
     job.plan.total_timeout = remaining_time(&job.plan, took)?;
     job.plan.idle = None;
     job.alpn = Alpn::Http3;
@@ -45,16 +46,8 @@ pub(crate) async fn probe(
         job.origin = Origin::Remote;
     }
     let endpoint = endpoint.clone().advertised(host, port);
-    let second = driver::run_sequence(
-        &dialer,
-        &job,
-        PlanOptions::NONE,
-        Some(endpoint),
-        None,
-        cancel,
-    )
-    .await;
-    let report = report::assemble(*second, None).survey.report;
+    let second = driver::run_sequence(&dialer, &job, Some(endpoint), None, cancel).await;
+    let report = report::assemble(*second, None).report;
     let connection = report.connection;
     Some(Http3Report {
         authority: alternative.authority.clone(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use auth::{Authorizer, LoginCheck};
 use dial::{Alpn, Origin, Proxy};
 use http::HeaderMap;
-use mcp::{Plan, PlanOptions};
+use mcp::Plan;
 use model::expect::HealthSpec;
 
 use crate::network::Network;
@@ -14,44 +14,6 @@ use crate::browser::BrowserCheck;
 use crate::client_check::ClientCheck;
 use crate::contact::Contact;
 use crate::login::LoginWatch;
-
-/// The parts of a probe that a [`Job`] cannot hold.
-#[derive(Debug, Clone, Default)]
-pub struct Extras {
-    /// The login check.
-    pub login: Option<LoginCheck>,
-    /// The check of a login that a monitor without a credential has by default.
-    pub login_watch: Option<LoginWatch>,
-    /// The check of the requests that real applications send.
-    pub clients: Option<ClientCheck>,
-    /// The check of what a browser needs from the accepted origins.
-    pub browser: Option<BrowserCheck>,
-    /// Whether a required application reads only the first page of tools in the legacy era.
-    pub requires_first_page: bool,
-    /// What the monitor adds to the plan.
-    pub options: PlanOptions,
-    /// Whether to check the era that the probe did not use, unless the user chose one.
-    pub checks_other_era: bool,
-    /// Whether that check fails the probe if an advertised era gets a server error or no answer.
-    pub requires_advertised_eras: bool,
-}
-
-impl Extras {
-    /// Returns the settings of the login check, whether the monitor asks for one or has it by default.
-    pub fn login_check_mut(&mut self) -> Option<&mut LoginCheck> {
-        let watched = self.login_watch.as_mut().map(|watch| &mut watch.check);
-        self.login.as_mut().or(watched)
-    }
-
-    /// Returns a copy that also checks the other era.
-    #[must_use]
-    pub fn with_other_era(&self) -> Self {
-        Self {
-            checks_other_era: true,
-            ..self.clone()
-        }
-    }
-}
 
 /// A probe to run.
 #[derive(Debug, Clone)]
@@ -85,4 +47,52 @@ pub struct Job {
     /// The operator's contact address for the `User-Agent`. A `User-Agent` in `headers` overrides
     /// it.
     pub contact: Contact,
+    /// The login check.
+    pub login: Option<LoginCheck>,
+    /// The check of a login that a monitor without a credential has by default.
+    pub login_watch: Option<LoginWatch>,
+    /// The check of the requests that real applications send.
+    pub clients: Option<ClientCheck>,
+    /// The check of what a browser needs from the accepted origins.
+    pub browser: Option<BrowserCheck>,
+    /// Whether a required application reads only the first page of tools in the legacy era.
+    pub requires_first_page: bool,
+    /// Whether to check the era that the probe did not use, unless the user chose one.
+    pub checks_other_era: bool,
+    /// Whether that check fails the probe if an advertised era gets a server error or no answer.
+    pub requires_advertised_eras: bool,
+}
+
+impl Job {
+    /// Creates a job that only runs `plan`, without a credential or any further check.
+    #[must_use]
+    pub fn new(plan: Plan, origin: Origin, wall: jiff::Timestamp) -> Self {
+        Self {
+            plan,
+            headers: HeaderMap::new(),
+            origin,
+            proxy: None,
+            network: Network::default(),
+            health: None,
+            alpn: Alpn::Any,
+            authorizer: None,
+            is_renewed: false,
+            examines_walls: false,
+            wall,
+            contact: Contact::default(),
+            login: None,
+            login_watch: None,
+            clients: None,
+            browser: None,
+            requires_first_page: false,
+            checks_other_era: false,
+            requires_advertised_eras: false,
+        }
+    }
+
+    /// Returns the settings of the login check, whether the monitor asks for one or has it by default.
+    pub fn login_check_mut(&mut self) -> Option<&mut LoginCheck> {
+        let watched = self.login_watch.as_mut().map(|watch| &mut watch.check);
+        self.login.as_mut().or(watched)
+    }
 }

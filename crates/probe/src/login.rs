@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use auth::{CheckedLogin, LoginCheck, LoginFailure};
 use dial::Dialer;
-use mcp::{PlanOptions, ToolCall};
+use mcp::ToolCall;
 use model::login::{is_challenge, is_failure, is_only_login};
 use model::report::StepReport;
 use model::{CheckId, Class, Failure, Outcome, Reason, Report, Step};
@@ -16,8 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Access};
 use crate::clock::now;
-use crate::job::Extras;
-use crate::report::{self, Surveyed};
+use crate::report;
 use crate::{Job, Survey, driver, late_finding, other_era};
 use findings::{add_checks, findings};
 pub use watch::{LoginWatch, WatchedLogin};
@@ -26,20 +25,12 @@ pub use watch::{LoginWatch, WatchedLogin};
 const ABSENT_TOOL: &str = "parallax_login_check";
 
 /// Runs a probe in one era, with its login check if it has one.
-pub(crate) async fn survey(
-    dialer: &Dialer,
-    job: &Job,
-    extras: &Extras,
-    cancel: &CancellationToken,
-) -> Surveyed {
-    let options = &extras.options;
-
-    if let Some(login) = &extras.login {
+pub(crate) async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> Survey {
+    if let Some(login) = &job.login {
         let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let run = Run {
             dialer,
             login,
-            options,
             deadline,
             cancel,
         };
@@ -48,48 +39,45 @@ pub(crate) async fn survey(
         } else {
             Box::pin(run.without_credential(job)).await
         }
-    } else if let Some(watch) = &extras.login_watch {
-        watch.survey(dialer, job, options, cancel).await
+    } else if let Some(watch) = &job.login_watch {
+        watch.survey(dialer, job, cancel).await
     } else {
-        driver::survey_with_response(dialer, job, options, cancel).await
+        driver::survey(dialer, job, cancel).await
     }
 }
 
 struct Run<'a> {
     dialer: &'a Dialer,
     login: &'a LoginCheck,
-    options: &'a PlanOptions,
     deadline: Instant,
     cancel: &'a CancellationToken,
 }
 
 impl Run<'_> {
     /// The login decides the outcome.
-    async fn without_credential(&self, job: &Job) -> Surveyed {
-        let (mut surveyed, mut checked) = self.visit(job.clone(), self.options).await;
+    async fn without_credential(&self, job: &Job) -> Survey {
+        let (mut survey, mut checked) = self.visit(job.clone()).await;
         let mut call = None;
-        if checked.is_none() && is_admitted(&surveyed.survey.report) {
-            let (visit, login) = Box::pin(self.call_anonymously(job, &surveyed.survey, None)).await;
+        if checked.is_none() && is_admitted(&survey.report) {
+            let (visit, login) = Box::pin(self.call_anonymously(job, &survey, None)).await;
             call = Some(visit);
             checked = login;
         }
 
-        conclude(&mut surveyed, job, call.as_ref(), checked);
-        surveyed
+        conclude(&mut survey, job, call.as_ref(), checked);
+        survey
     }
 
     /// The monitor's own credential decides the outcome, and the login can only degrade it.
-    async fn with_credential(&self, job: &Job) -> Surveyed {
-        let mut surveyed =
-            driver::survey_with_response(self.dialer, job, self.options, self.cancel).await;
+    async fn with_credential(&self, job: &Job) -> Survey {
+        let mut survey = driver::survey(self.dialer, job, self.cancel).await;
 
-        let survey = &mut surveyed.survey;
-        let log = surveyed.readings.quota;
+        let log = survey.readings.quota;
         let scarce = log
             .latest
             .filter(|quota| quota.is_scarce() && log.counts_only_failures());
         if survey.report.outcome.reason().is_some() {
-            return surveyed;
+            return survey;
         }
 
         if let Some(quota) = scarce {
@@ -111,7 +99,8 @@ impl Run<'_> {
                 );
             }
         } else {
-            let (mut visit, mut checked) = Box::pin(self.call_anonymously(job, survey, None)).await;
+            let (mut visit, mut checked) =
+                Box::pin(self.call_anonymously(job, &survey, None)).await;
             // Some servers protect only certain tools.
             let tool = self.login.repeatable_tool.as_ref();
             let own = job
@@ -120,7 +109,7 @@ impl Run<'_> {
                 .first()
                 .filter(|call| Some(&call.name) == tool);
             if own.is_some() && is_call_admitted(&visit) {
-                (visit, checked) = Box::pin(self.call_anonymously(job, survey, own)).await;
+                (visit, checked) = Box::pin(self.call_anonymously(job, &survey, own)).await;
             }
 
             let findings = findings(Some(&visit), checked.as_ref());
@@ -130,7 +119,7 @@ impl Run<'_> {
                 .memory
                 .keep_findings(job.plan.url.as_url().as_str(), degrading);
         }
-        surveyed
+        survey
     }
 
     /// Connects without a credential and makes one call, by default of [`ABSENT_TOOL`].
@@ -160,20 +149,20 @@ impl Run<'_> {
         let absent = || ToolCall::new(ABSENT_TOOL, serde_json::Map::new());
         anonymous.plan.calls = vec![call.cloned().unwrap_or_else(absent)];
 
-        let (visit, checked) = self.visit(anonymous, PlanOptions::NONE).await;
-        (visit.survey.report, checked)
+        let (visit, checked) = self.visit(anonymous).await;
+        (visit.report, checked)
     }
 
     /// Probes as a new user, and checks the login if the server asks for one.
-    async fn visit(&self, mut job: Job, options: &PlanOptions) -> (Surveyed, Option<CheckedLogin>) {
+    async fn visit(&self, mut job: Job) -> (Survey, Option<CheckedLogin>) {
         job.examines_walls = false;
         let (mut probed, comparison) =
-            driver::collect(self.dialer, &job, options, Access::default(), self.cancel).await;
+            driver::collect(self.dialer, &job, Access::default(), self.cancel).await;
         let challenges = probed.challenges.take().unwrap_or_default();
-        let mut surveyed = report::assemble(*probed, comparison);
-        let report = &mut surveyed.survey.report;
+        let mut survey = report::assemble(*probed, comparison);
+        let report = &mut survey.report;
         if !is_challenge(&report.outcome) {
-            return (surveyed, None);
+            return (survey, None);
         }
 
         let home = access::home(&job, report.connection.as_ref(), Vec::new());
@@ -185,19 +174,14 @@ impl Run<'_> {
                 reason: Reason::Cancelled,
             };
         }
-        (surveyed, checked)
+        (survey, checked)
     }
 }
 
 /// Lets a login decide the outcome of a probe without a credential. `call` is the session in which
 /// the 401 was sought, if the probe itself got none.
-fn conclude(
-    surveyed: &mut Surveyed,
-    job: &Job,
-    call: Option<&Report>,
-    checked: Option<CheckedLogin>,
-) {
-    let report = &mut surveyed.survey.report;
+fn conclude(survey: &mut Survey, job: &Job, call: Option<&Report>, checked: Option<CheckedLogin>) {
+    let report = &mut survey.report;
     let findings = findings(call, checked.as_ref());
     if call.is_none() && checked.is_some() {
         for step in report
@@ -214,7 +198,7 @@ fn conclude(
             .checks
             .retain(|check| check.id != CheckId::HttpStatus);
         report.outcome = Outcome::Ok;
-        surveyed.response = None;
+        survey.response = None;
     }
 
     if let Some(CheckedLogin { auth, failure, .. }) = checked {
@@ -228,7 +212,7 @@ fn conclude(
 
     add_checks(report, &findings, &job.plan.severities);
     // The 401 counts towards a limit on failed requests too.
-    let quota = surveyed.readings.quota.latest;
+    let quota = survey.readings.quota.latest;
     if let Some(quota) = quota.filter(|quota| quota.is_scarce() && is_only_login(report)) {
         late_finding::note_quota(report, quota);
     }

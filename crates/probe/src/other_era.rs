@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use dial::{Dialer, RebindingGuard};
-use mcp::{Depth, Plan, PlanOptions};
+use mcp::{Depth, Plan};
 use model::expect::Expect;
 use model::login::is_only_login;
 use model::{
@@ -26,8 +26,7 @@ use model::{
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
-use crate::job::Extras;
-use crate::report::{Survey, Surveyed};
+use crate::report::Survey;
 use crate::{Job, driver, late_finding, login, report};
 pub use follow_up::follow_up_era;
 pub use modern_faults::may_be_modern_fault;
@@ -176,30 +175,24 @@ impl OtherEra {
 }
 
 /// Runs a probe, and then checks the era that it did not use.
-pub(crate) async fn survey(
-    dialer: &Dialer,
-    mut job: Job,
-    extras: &Extras,
-    cancel: &CancellationToken,
-) -> Surveyed {
+pub(crate) async fn survey(dialer: &Dialer, mut job: Job, cancel: &CancellationToken) -> Survey {
     let began = now();
     let wants_listing = std::mem::replace(&mut job.plan.keep_listing, true);
-    let mut surveyed = login::survey(dialer, &job, extras, cancel).await;
+    let mut survey = login::survey(dialer, &job, cancel).await;
 
-    let survey = &mut surveyed.survey;
     if has_succeeded(&survey.report) || may_be_modern_fault(&survey.report) {
         let took = now().saturating_duration_since(began);
-        let check = check_other_era(dialer, &job, survey, took, Depth::Thorough, cancel);
+        let check = check_other_era(dialer, &job, &survey, took, Depth::Thorough, cancel);
         if let Some((mut state, _)) = Box::pin(check).await {
             if let OtherEra::Differs(difference) = &state {
                 let deadline = began + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
-                let quota = surveyed.readings.quota;
+                let quota = survey.readings.quota;
                 let first = &survey.report;
                 let repeats =
                     repeats::decide(dialer, &job, first, quota, difference, deadline, cancel);
                 state = Box::pin(repeats).await;
             }
-            if extras.requires_advertised_eras {
+            if job.requires_advertised_eras {
                 let required = advertised::require(dialer, &mut job, &survey.report, state, cancel);
                 state = Box::pin(required).await;
             }
@@ -207,7 +200,7 @@ pub(crate) async fn survey(
         }
     }
     survey.listing.take_if(|_| !wants_listing);
-    surveyed
+    survey
 }
 
 /// Checks the other era within what the probe that lasted `took` has left of the total timeout.
@@ -255,7 +248,7 @@ pub async fn check_other_era(
             depth
         };
         let second = read_lists(dialer, job, EraPolicy::Legacy, left, depth, cancel).await;
-        let Some(Surveyed { survey: second, .. }) = second else {
+        let Some(second) = second else {
             break;
         };
         let legacy = &second.report;
@@ -291,10 +284,10 @@ async fn read_lists(
     timeout: Duration,
     depth: Depth,
     cancel: &CancellationToken,
-) -> Option<Surveyed> {
+) -> Option<Survey> {
     let mut job = reduced(job, era, timeout);
     job.plan.keep_listing = true;
-    let probed = driver::collect_check(dialer, job, PlanOptions::NONE, depth, cancel).await?;
+    let probed = driver::collect_check(dialer, job, depth, cancel).await?;
     Some(report::assemble(*probed, None))
 }
 
@@ -309,7 +302,7 @@ async fn is_reproducible(
 ) -> bool {
     let left = deadline.saturating_duration_since(now());
     let again = read_lists(dialer, job, EraPolicy::Modern, left, Depth::Brief, cancel).await;
-    again.is_some_and(|again| again.survey.report.outcome.reason() == first.outcome.reason())
+    again.is_some_and(|again| again.report.outcome.reason() == first.outcome.reason())
 }
 
 const fn has_succeeded(report: &Report) -> bool {
@@ -335,7 +328,8 @@ pub(crate) fn reduced(job: &Job, era: EraPolicy, total_timeout: Duration) -> Job
         keep_listing: false,
         trace: None,
         ..job.plan
-    };
+    }
+    .for_side_session();
     // A check that the user has lowered stays lowered. A raised one breaks no further client.
     job.plan.severities.retain(|_, it| *it == Severity::Note);
     (job.health, job.network.tls_resumption) = (None, false);

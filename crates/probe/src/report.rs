@@ -37,17 +37,27 @@ pub struct Survey {
     /// The complete tool list, if [`Plan::keep_listing`] requested it. Credentials that the server
     /// echoed in it are redacted.
     pub listing: Option<Listing>,
-}
-
-/// A survey, the response that failed it, and its other measurements.
-#[derive(Debug)]
-pub struct Surveyed {
-    /// The report, the era and the tool list.
-    pub survey: Survey,
     /// The response that failed the probe, without secrets.
     pub response: Option<Captured>,
     /// The other measurements.
     pub readings: Readings,
+}
+
+impl Survey {
+    const fn new(
+        report: Report,
+        era: Option<EraRecord>,
+        listing: Option<Listing>,
+        readings: Readings,
+    ) -> Self {
+        Self {
+            report,
+            era,
+            listing,
+            response: None,
+            readings,
+        }
+    }
 }
 
 /// A finished sequence and the data collected alongside it.
@@ -80,9 +90,9 @@ pub(crate) enum NotStarted {
 }
 
 /// Builds the report for a probe whose sequence never started.
-pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
+pub(crate) fn without_token(job: Job, ended: NotStarted) -> Survey {
     let began = now();
-    let mut sequence = Sequence::new(job.plan.clone(), began);
+    let mut sequence = Sequence::new(job.plan.clone().for_side_session(), began);
     let mut access = match ended {
         NotStarted::Refused(refusal, mut access) => {
             match access.unanswered_since {
@@ -116,7 +126,7 @@ pub(crate) fn without_token(job: Job, ended: NotStarted) -> Surveyed {
     assemble(probed, None)
 }
 
-pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Surveyed {
+pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Survey {
     let comparison = comparison.unwrap_or_default();
     examine(&mut probed, &comparison);
     hide_query_values(&mut probed);
@@ -180,13 +190,9 @@ pub(crate) fn assemble(mut probed: Probed, comparison: Option<Comparison>) -> Su
     if let Some(detail) = later_tools {
         late_finding::note_later_tools(&mut report, detail);
     }
-    let survey = Survey {
-        report,
-        era,
-        listing: findings.listing,
-    };
+    let survey = Survey::new(report, era, findings.listing, readings);
     let sent = || Sent::new(probed.header_values, &arguments);
-    finish(survey, raw.as_ref(), readings, probed.secrets, sent)
+    finish(survey, raw.as_ref(), probed.secrets, sent)
 }
 
 /// Adds the URL's query values to the texts that a server's response may not repeat.
@@ -206,12 +212,11 @@ fn own_us(elapsed: Duration, total_us: u64) -> u64 {
 fn finish(
     mut survey: Survey,
     raw: Option<&RawResponse>,
-    mut readings: Readings,
     mut secrets: Vec<String>,
     sent: impl FnOnce() -> Sent,
-) -> Surveyed {
+) -> Survey {
+    let (report, readings) = (&mut survey.report, &mut survey.readings);
     readings.is_browser_challenge = raw.is_some_and(|raw| raw.is_browser_challenge);
-    let report = &mut survey.report;
     if let Some(listing) = &mut survey.listing {
         redact::listing(listing, &secrets);
     }
@@ -219,7 +224,6 @@ fn finish(
     identities(report).for_each(|text| redact::text(text, &secrets));
     report.quotes_mut().for_each(mask::in_place);
 
-    let mut captured = None;
     // A failed assertion quotes the result, even if its severity leaves the probe healthy.
     let has_quote = report
         .violations()
@@ -251,7 +255,7 @@ fn finish(
             secrets.extend_from_slice(&sent.keys);
             let scrubber = Scrubber::new(&secrets).with_values(&sent);
             errors(report).for_each(|text| scrubber.scrub(text));
-            captured = raw.map(|raw| response::capture(raw, &scrubber));
+            survey.response = raw.map(|raw| response::capture(raw, &scrubber));
             readings.redirect =
                 raw.and_then(|raw| response::redirect(raw, report.url.as_url(), &scrubber));
         }
@@ -259,11 +263,7 @@ fn finish(
 
     readings.results.add_note(report);
     report.summary = summary(report);
-    Surveyed {
-        survey,
-        response: captured,
-        readings,
-    }
+    survey
 }
 
 /// Evaluates the checks on data that was collected outside the sequence.

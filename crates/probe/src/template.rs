@@ -7,14 +7,13 @@ use std::sync::Arc;
 use auth::LoginCheck;
 use dial::{Alpn, Dialer, Family, Identity, Origin, Roots};
 use http::{HeaderMap, HeaderName};
-use mcp::{ClientInfo, ErrorRule, Plan, PlanOptions, ToolCall};
+use mcp::{ClientInfo, ErrorRule, Plan, Read, ToolCall};
 use model::expect::HealthSpec;
 use model::monitor::{AddressFamily, HttpVersions, Timeout};
 use model::{Application, CheckId, MonitorDefinition, MonitorSpec, Severity, Usage};
 
 use crate::browser::BrowserCheck;
 use crate::client_check::ClientCheck;
-use crate::job::Extras;
 use crate::login::LoginWatch;
 use crate::{Contact, HAS_HTTP3, Job, Network, has_credential};
 
@@ -43,8 +42,16 @@ pub struct Template {
     pub is_traced: bool,
     /// Whether the tools' widgets are checked, in a session of their own.
     pub checks_widgets: bool,
-    /// What a job cannot hold. Its login check has a memory of its own, and uses no cache.
-    pub extras: Extras,
+    /// The login check. It has a memory of its own, and uses no cache.
+    pub login: Option<LoginCheck>,
+    /// The check of a login that a monitor without a credential has by default.
+    pub login_watch: Option<LoginWatch>,
+    /// The check of the requests that real applications send.
+    pub clients: Option<ClientCheck>,
+    /// The check of what a browser needs from the accepted origins.
+    pub browser: Option<BrowserCheck>,
+    /// Whether a required application reads only the first page of tools in the legacy era.
+    pub requires_first_page: bool,
     /// A hash of the settings that affect a handshake. `None` if addresses are not checked.
     pub address_check_settings: Option<u64>,
     alpn: Alpn,
@@ -63,7 +70,7 @@ impl Template {
         let required_clients = &definition.options.required_clients;
         let mut template = Self {
             usage,
-            plan: plan(spec, usage),
+            plan: plan(definition, usage),
             headers: HeaderMap::new(),
             network: Network {
                 connect_to: spec.connect_to.clone(),
@@ -76,22 +83,17 @@ impl Template {
             health: spec.health.clone(),
             is_traced: spec.trace_context,
             checks_widgets: definition.options.widgets,
-            extras: Extras {
-                login: definition
-                    .options
-                    .always_checks_login()
-                    .then(|| login_check(spec)),
-                // Only an agent's schedule can remember that a login has worked.
-                login_watch: (usage == Usage::Schedule && definition.watches_login())
-                    .then(|| LoginWatch::new(login_check(spec))),
-                // The exporter has no memory, so every scrape would open further sessions.
-                clients: ClientCheck::of(definition).filter(|_| usage != Usage::Exporter),
-                browser: BrowserCheck::of(spec).filter(|_| usage != Usage::Exporter),
-                requires_first_page: required_clients.contains(&Application::OpenAi),
-                options: plan_options(definition, usage),
-                checks_other_era: false,
-                requires_advertised_eras: false,
-            },
+            login: definition
+                .options
+                .always_checks_login()
+                .then(|| login_check(spec)),
+            // Only an agent's schedule can remember that a login has worked.
+            login_watch: (usage == Usage::Schedule && definition.watches_login())
+                .then(|| LoginWatch::new(login_check(spec))),
+            // The exporter has no memory, so every scrape would open further sessions.
+            clients: ClientCheck::of(definition).filter(|_| usage != Usage::Exporter),
+            browser: BrowserCheck::of(spec).filter(|_| usage != Usage::Exporter),
+            requires_first_page: required_clients.contains(&Application::OpenAi),
             address_check_settings: address_check_settings(definition),
             alpn: alpn(spec.http)?,
             family: match spec.family {
@@ -122,26 +124,27 @@ impl Template {
     /// Returns a job that runs `plan`, which is [`Self::plan`] or a variation of it.
     #[must_use]
     pub fn job(&self, plan: Plan, contact: &Contact, wall: jiff::Timestamp) -> Job {
+        let origin = match self.usage {
+            // The user typed the URL, so private addresses and plain HTTP are allowed.
+            Usage::Local => Origin::Operator,
+            // Private addresses are reachable only if the host's allow list permits them.
+            Usage::Schedule | Usage::OnDemand | Usage::Exporter => Origin::Remote,
+        };
         Job {
-            plan,
             headers: self.headers.clone(),
-            origin: match self.usage {
-                // The user typed the URL, so private addresses and plain HTTP are allowed.
-                Usage::Local => Origin::Operator,
-                // Private addresses are reachable only if the host's allow list permits them.
-                Usage::Schedule | Usage::OnDemand | Usage::Exporter => Origin::Remote,
-            },
-            proxy: None,
             network: self.network.clone(),
             health: self.health.clone(),
             alpn: self.alpn,
-            authorizer: None,
-            is_renewed: false,
             // These checks help a person who reads the report. In repeated probes they would put
             // needless load on the target.
             examines_walls: matches!(self.usage, Usage::OnDemand | Usage::Local),
-            wall,
             contact: contact.clone(),
+            login: self.login.clone(),
+            login_watch: self.login_watch.clone(),
+            clients: self.clients.clone(),
+            browser: self.browser.clone(),
+            requires_first_page: self.requires_first_page,
+            ..Job::new(plan, origin, wall)
         }
     }
 
@@ -172,7 +175,9 @@ impl Template {
     }
 }
 
-fn plan(spec: &MonitorSpec, usage: Usage) -> Plan {
+fn plan(definition: &MonitorDefinition, usage: Usage) -> Plan {
+    let (spec, options) = (definition.spec(), &definition.options);
+    let unrepeatable = spec.calls.iter().filter(|call| !call.idempotent);
     let idle = spec.idle_stream.map(|idle| idle.duration());
     Plan {
         era: spec.era,
@@ -188,22 +193,22 @@ fn plan(spec: &MonitorSpec, usage: Usage) -> Plan {
         total_timeout: spec.timeout(Timeout::Total).duration(),
         keep_listing: spec.contract.watch && usage.accepts("contract"),
         severities: spec.severities.clone(),
+        reads: Read::all(options),
+        error_rule: error_rule(definition, usage),
+        unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
+        sends_trace_header: options.trace_header,
         ..Plan::new(spec.url.clone(), ClientInfo::parallax())
     }
 }
 
-fn plan_options(definition: &MonitorDefinition, usage: Usage) -> PlanOptions {
-    let mut options = PlanOptions::of(definition);
-    if options.error_rule == ErrorRule::Unexcused {
-        options.error_rule = match usage {
-            Usage::Local | Usage::OnDemand => ErrorRule::Unexcused,
-            // The agent adds the calls that have worked.
-            Usage::Schedule => ErrorRule::UnexcusedIn(BTreeSet::new()),
-            // A module has no memory, and no setting with which to opt out.
-            Usage::Exporter => ErrorRule::Never,
-        };
+fn error_rule(definition: &MonitorDefinition, usage: Usage) -> ErrorRule {
+    match (ErrorRule::of(&definition.options), usage) {
+        // The agent adds the calls that have worked.
+        (ErrorRule::Unexcused, Usage::Schedule) => ErrorRule::UnexcusedIn(BTreeSet::new()),
+        // A module has no memory, and no setting with which to opt out.
+        (_, Usage::Exporter) => ErrorRule::Never,
+        (rule, _) => rule,
     }
-    options
 }
 
 fn address_check_settings(definition: &MonitorDefinition) -> Option<u64> {

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use dial::{Dialer, RebindingGuard};
-use mcp::{Depth, PlanOptions, Read, WidgetNaming, WidgetResource, take_widgets};
+use mcp::{Depth, Read, WidgetNaming, WidgetResource, take_widgets};
 use model::target::MAX_URL_BYTES;
 use model::{Report, Widget, WidgetReport, WidgetState};
 use tokio_util::sync::CancellationToken;
@@ -56,16 +56,12 @@ pub async fn check_widgets(
     reduced.plan.known = job.plan.known;
     reduced.plan.lists.clear();
     reduced.plan.expect.tools.clear();
-    let options = PlanOptions {
-        reads: known.keys().map(|uri| Read::resource(uri)).collect(),
-        ..PlanOptions::default()
-    };
+    reduced.plan.reads = known.keys().map(|uri| Read::resource(uri)).collect();
 
     let mut check = WidgetCheck::default();
     let session = Box::pin(driver::collect_check(
         dialer,
         reduced,
-        &options,
         Depth::Widgets,
         cancel,
     ));
@@ -92,7 +88,7 @@ pub async fn check_widgets(
         }
     }
 
-    let session = report::assemble(*probed, None).survey.report;
+    let session = report::assemble(*probed, None).report;
     let server_version = session
         .server
         .as_ref()

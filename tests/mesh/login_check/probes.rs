@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dial::{AddressPolicy, Dialer, DialerOptions};
 use model::{Outcome, Reason, Report, Usage};
-use probe::{Extras, LoginCheck, LoginMemory, Template};
+use probe::{LoginCheck, LoginMemory, Template};
 use serde_json::{Value, json};
 use testbed::oauth::{Flaw, Walled};
 use testbed::server::{Dialect, Options, Server};
@@ -49,7 +49,7 @@ impl Prober {
         spec["login_check"] = json!(true);
         let template =
             Template::new(&serde_json::from_value(spec).unwrap(), Usage::Schedule).unwrap();
-        let job = template.job(
+        let mut job = template.job(
             template.plan.clone(),
             &probe::Contact::default(),
             telemetry::clock::wall(),
@@ -59,15 +59,11 @@ impl Prober {
             has_history: true,
             released_at: self.2,
             uses_cache,
-            ..template.extras.login.unwrap()
+            ..template.login.unwrap()
         };
-        let extras = Extras {
-            login: Some(login),
-            ..Extras::default()
-        };
-        probe::run_with(&self.0, job, &extras, &CancellationToken::new())
+        (job.login, job.clients, job.browser) = (Some(login), None, None);
+        probe::survey(&self.0, &job, &CancellationToken::new())
             .await
-            .survey
             .report
     }
 

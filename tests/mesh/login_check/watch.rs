@@ -15,10 +15,9 @@ impl Prober {
         let definition = serde_json::from_value(json!({ "url": site.url() })).unwrap();
         let template = Template::new(&definition, Usage::Schedule).unwrap();
         let (contact, wall) = (probe::Contact::default(), telemetry::clock::wall());
-        let job = template.job(template.plan.clone(), &contact, wall);
+        let mut job = template.job(template.plan.clone(), &contact, wall);
 
-        let mut extras = template.extras.clone();
-        let watch = extras.login_watch.as_mut().unwrap();
+        let watch = job.login_watch.as_mut().unwrap();
         watch.has_worked = has_worked;
         watch.check.memory = self.memory();
         watch.check.has_history = true;
@@ -26,8 +25,8 @@ impl Prober {
         watch.check.settings = fastrand::u64(..);
 
         let cancel = CancellationToken::new();
-        let surveyed = probe::run_with(self.dialer(), job, &extras, &cancel).await;
-        (surveyed.survey.report.outcome, surveyed.readings.login)
+        let survey = probe::survey(self.dialer(), &job, &cancel).await;
+        (survey.report.outcome, survey.readings.login)
     }
 }
 

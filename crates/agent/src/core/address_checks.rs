@@ -123,7 +123,7 @@ impl Core {
         if is_request && self.origins.reserve(&item.requester(), 1, cap, at).is_err() {
             return;
         }
-        let mut plan = item.confirmation(false);
+        let mut plan = item.confirmation(false).for_side_session();
         plan.calls.clear();
         plan.known = self.eras.lookup(plan.url.as_url().as_str());
         let template = &item.spec.template;
@@ -179,7 +179,7 @@ impl Core {
 /// Returns why a request check failed. A login check without a credential expects a challenge.
 fn request_failure(item: &Item, report: &Report) -> Option<Reason> {
     let template = &item.spec.template;
-    let expects_challenge = template.extras.login.is_some() && !template.plan.has_credential;
+    let expects_challenge = template.login.is_some() && !template.plan.has_credential;
     if expects_challenge && login::is_challenge(&report.outcome) {
         return None;
     }

@@ -49,7 +49,7 @@ impl Core {
             return;
         }
         let item = Arc::clone(item);
-        let mut plan = item.confirmation(false);
+        let mut plan = item.confirmation(false).for_side_session();
         plan.step_timeout = plan.step_timeout.min(STEP_TIMEOUT);
         plan.lists.clear();
         // Skip the monitor's expectations. They apply to its credential, and an unauthenticated
@@ -63,6 +63,11 @@ impl Core {
             headers: item.anonymous_headers(),
             health: None,
             examines_walls: true,
+            login: None,
+            login_watch: None,
+            clients: None,
+            browser: None,
+            requires_first_page: false,
             ..template.job(plan, &self.config.contact, telemetry::clock::wall())
         };
         let (dialer, cancel) = (template.anonymous_dialer(&self.dialer), self.cancel.clone());

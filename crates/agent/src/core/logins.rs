@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use probe::{Extras, LoginMemory};
+use probe::{Job, LoginMemory};
 
 use super::state::RestoredState;
 use crate::clock::wall_ms;
@@ -33,14 +33,12 @@ impl Logins {
         Self { memory, stored }
     }
 
-    /// Returns the extras for one probe, with this agent's memory in the login check.
-    pub(super) fn share(&self, extras: &Extras, uses_cache: bool) -> Extras {
-        let mut extras = extras.clone();
-        if let Some(check) = extras.login_check_mut() {
+    /// Gives a job's login check this agent's memory.
+    pub(super) fn share(&self, job: &mut Job, uses_cache: bool) {
+        if let Some(check) = job.login_check_mut() {
             (check.memory, check.uses_cache) = (Arc::clone(&self.memory), uses_cache);
             check.has_history = true;
         }
-        extras
     }
 
     pub(super) fn save(&mut self, disk: &Disk) {

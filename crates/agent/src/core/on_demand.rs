@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use dial::LocalFailures;
 use model::{Reason, Report, TrialTools, Usage, is_old_revision};
-use probe::{Surveyed, Template, run_with};
+use probe::Template;
 use rpc::convert::ConvertError;
 use rpc::v1::on_demand_result::Result as Reply;
 use rpc::v1::watch_request::Message;
@@ -174,14 +174,13 @@ impl Core {
             cancel: cancel.clone(),
             is_awaited: true,
         };
-        let extras = self.logins.share(&template.extras, false).with_other_era();
+        self.logins.share(&mut job, false);
+        job.checks_other_era = true;
         let item = self.schedule.items.get(&parsed.monitor);
         let calls = item.map(|item| self.successes.of_trial(item, &template));
         let task = self.on_demand.probes.spawn(async move {
-            let Surveyed {
-                survey, readings, ..
-            } = run_with(&dialer, job, &extras, &cancel).await;
-            let mut report = survey.report;
+            let survey = probe::survey(&dialer, &job, &cancel).await;
+            let (mut report, readings) = (survey.report, survey.readings);
             readings.require_checks(&mut report);
             crate::probe_proxy::add_hint(&mut report);
             let mut offered = TrialTools::default();

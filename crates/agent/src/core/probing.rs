@@ -4,8 +4,8 @@
 //! does not affect the monitor's slots.
 
 mod eras;
-mod extras;
 mod host;
+mod optional_checks;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use mcp::{EraRecord, Plan};
 use model::response::Captured;
 use model::{Outcome, Report, TraceId};
-use probe::{OtherEra, Readings, Surveyed, require_first_page, run_with};
+use probe::{OtherEra, Readings, require_first_page};
 use rpc::v1;
 
 use super::successes::WatchedCalls;
@@ -170,20 +170,15 @@ impl Core {
         let check = self.memory.era_checks.plan(&item, is_brief);
         let (contact, tracks_list) = (self.config.contact.clone(), job.plan.keep_listing);
         job.plan.keep_listing |= check.due.is_some();
-        let mut extras = self.extras(&item, &cause);
-        let calls = self.successes.prepare(&item, &job.plan.calls, &mut extras);
+        self.choose_checks(&mut job, &item, &cause);
+        let calls = self.successes.prepare(&item, &mut job);
         if tracks_list {
-            extras.options.list_wait = self.memory.tool_lists.next_list_wait(&item.monitor);
+            job.plan.list_wait = self.memory.tool_lists.next_list_wait(&item.monitor);
         }
         self.metrics.started(running.cause());
         self.probes.spawn(running, async move {
             let started = now();
-            let survey = Box::pin(run_with(&dialer, *job, &extras, &cancel));
-            let Surveyed {
-                mut survey,
-                response,
-                readings,
-            } = survey.await;
+            let mut survey = Box::pin(probe::survey(&dialer, &job, &cancel)).await;
             let took = now().saturating_duration_since(started);
             let template = &item.spec.template;
             let job = || template.job(item.plan(), &contact, telemetry::clock::wall());
@@ -198,8 +193,8 @@ impl Core {
                 host,
                 trace,
                 report: Box::new(survey.report),
-                response: response.map(Box::new),
-                readings,
+                response: survey.response.map(Box::new),
+                readings: survey.readings,
                 calls,
                 era: survey.era,
                 other_era,
@@ -249,7 +244,7 @@ impl Core {
 
             // Whether a modern server has the legacy era is known only after the probe.
             let template = &item.spec.template;
-            if template.extras.requires_first_page
+            if template.requires_first_page
                 && template.plan.era == model::EraPolicy::Auto
                 && !self.memory.era_checks.is_absent(&item.monitor)
             {

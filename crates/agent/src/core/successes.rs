@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use mcp::{ErrorRule, ToolCall};
 use model::{Failure, Phase, Reason, Step};
-use probe::{Extras, Readings, Template, WatchedLogin};
+use probe::{Job, Readings, Template, WatchedLogin};
 use rpc::{MAX_WATCHED_FAULTS, WatchedFault, v1};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
@@ -64,7 +64,7 @@ impl Successes {
 
     /// Returns whether the monitor has the default check of its login, and that login has worked.
     pub(super) fn has_login_worked(&self, item: &Item) -> bool {
-        item.spec.template.extras.login_watch.is_some() && self.subject(item, None).has_worked
+        item.spec.template.login_watch.is_some() && self.subject(item, None).has_worked
     }
 
     pub(super) fn has_modern_era_worked(&self, item: &Item) -> bool {
@@ -81,21 +81,17 @@ impl Successes {
         }
     }
 
-    /// Tells a probe with these `calls` what has worked.
-    pub(super) fn prepare(
-        &self,
-        item: &Item,
-        calls: &[ToolCall],
-        extras: &mut Extras,
-    ) -> WatchedCalls {
-        if let Some(watch) = &mut extras.login_watch {
+    /// Tells a probe what has worked.
+    pub(super) fn prepare(&self, item: &Item, job: &mut Job) -> WatchedCalls {
+        if let Some(watch) = &mut job.login_watch {
             watch.has_worked = self.has_login_worked(item);
         }
-        let ErrorRule::UnexcusedIn(positions) = &mut extras.options.error_rule else {
+        let ErrorRule::UnexcusedIn(positions) = &mut job.plan.error_rule else {
             return WatchedCalls::default();
         };
 
-        let subjects = Vec::from_iter(calls.iter().map(|call| self.subject(item, Some(call))));
+        let calls = job.plan.calls.iter();
+        let subjects = Vec::from_iter(calls.map(|call| self.subject(item, Some(call))));
         positions.extend((0..subjects.len()).filter(|position| subjects[*position].has_worked));
         WatchedCalls(subjects)
     }

@@ -11,7 +11,7 @@ use dial::Dialer;
 use http::{HeaderMap, StatusCode};
 use mcp::Plan;
 use model::{Outcome, Reason, Report};
-use probe::{Extras, Job, Survey, Surveyed, run_with};
+use probe::{Job, Survey};
 use tokio_util::sync::CancellationToken;
 
 use super::page::{self, Format, Page};
@@ -171,12 +171,9 @@ async fn run(
 /// Runs the probe, and returns its duration in microseconds without the waits that are not latency.
 async fn timed_survey(dialer: &Dialer, job: Box<Job>, cancel: &CancellationToken) -> (Survey, u64) {
     let began = now();
-    let extras = Extras::default();
-    let Surveyed {
-        survey, readings, ..
-    } = Box::pin(run_with(dialer, *job, &extras, cancel)).await;
+    let survey = Box::pin(probe::survey(dialer, &job, cancel)).await;
 
-    let took = now().saturating_duration_since(began + readings.untimed);
+    let took = now().saturating_duration_since(began + survey.readings.untimed);
     (survey, micros(took))
 }
 

@@ -35,12 +35,12 @@ struct State {
 
 impl UnusualRequests {
     fn state(&mut self, item: &Item) -> Option<&mut State> {
-        let extras = &item.spec.template.extras;
+        let template = &item.spec.template;
         let sends_any = item.checks_auth
-            || extras.login.is_some()
-            || extras.login_watch.is_some()
-            || extras.clients.is_some()
-            || extras.browser.is_some();
+            || template.login.is_some()
+            || template.login_watch.is_some()
+            || template.clients.is_some()
+            || template.browser.is_some();
         sends_any.then(|| self.0.entry(item.monitor.clone()).or_default())
     }
 
@@ -75,7 +75,7 @@ impl UnusualRequests {
 
     /// Returns the check of real applications' requests, if the next scheduled probe must run it.
     pub(crate) fn client_check(&mut self, item: &Item, now: Instant) -> Option<ClientCheck> {
-        let mut check = item.spec.template.extras.clients.clone()?;
+        let mut check = item.spec.template.clients.clone()?;
         let state = self.state(item)?;
 
         check.previous.clone_from(&state.rejection);
@@ -87,7 +87,7 @@ impl UnusualRequests {
 
     /// Returns the check of what a browser needs, if the next scheduled probe must run it.
     pub(crate) fn browser_check(&mut self, item: &Item, now: Instant) -> Option<BrowserCheck> {
-        let check = item.spec.template.extras.browser.clone()?;
+        let check = item.spec.template.browser.clone()?;
         let state = self.state(item)?;
 
         let is_due = state
@@ -104,8 +104,7 @@ impl UnusualRequests {
         support: Option<BrowserSupport>,
         now: Instant,
     ) {
-        let (Some(check), Some(state)) = (&item.spec.template.extras.browser, self.state(item))
-        else {
+        let (Some(check), Some(state)) = (&item.spec.template.browser, self.state(item)) else {
             return;
         };
 
@@ -136,7 +135,7 @@ impl UnusualRequests {
         let Some(state) = self.state(item) else {
             return;
         };
-        let check = item.spec.template.extras.clients.as_ref();
+        let check = item.spec.template.clients.as_ref();
         if let (Some(check), Some(support)) = (check, clients) {
             state.handle_client_check(check, support, now);
         }

@@ -31,7 +31,7 @@ use dial::Dialer;
 use model::monitor::CallSpec;
 use model::{CheckId, Era, Period, Report, Revision, UrlSecrets, Usage, is_old_revision};
 use parking_lot::Mutex;
-use probe::{Extras, Surveyed, Template, run_with};
+use probe::Template;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use args::{Args, UsageError, parse_calls};
@@ -78,7 +78,7 @@ pub(crate) async fn measure(args: &Args) -> Result<Option<Probed>, Error> {
         return Ok(run.map(|run| Probed::Regional(Box::new(run))));
     }
     let mut prober = Prober::new(args).await?;
-    prober.extras.requires_advertised_eras = true;
+    prober.job.requires_advertised_eras = true;
     let baseline = Arc::clone(&prober.baseline);
     let run = measure_locally(args, prober).await?;
     baseline.lock().write(run.code, args.quiet)?;
@@ -166,7 +166,6 @@ pub(crate) struct Prober {
     /// What an earlier probe negotiated.
     era: Arc<Mutex<Option<mcp::EraRecord>>>,
     calls: Vec<CallSpec>,
-    extras: Extras,
     shown: Shown,
     secrets: UrlSecrets,
     checks_widgets: bool,
@@ -202,7 +201,7 @@ impl Prober {
         )?;
         // These options have no counterpart in a monitor.
         (plan.calls_read_only, plan.keep_listing) = (args.call_read_only, true);
-        template.extras.options.list_wait = baseline.list_wait();
+        plan.list_wait = baseline.list_wait();
         template.network.tls_resumption = args.network.tls_resumption;
         template.network.all_addresses = args.network.all_addresses;
         let shared = dialer(args)?;
@@ -232,7 +231,6 @@ impl Prober {
             baseline: Arc::new(Mutex::new(baseline)),
             era: Arc::default(),
             calls: definition.calls.clone(),
-            extras: template.extras,
             shown,
             secrets: UrlSecrets::of_probe(&definition),
             checks_widgets: template.checks_widgets,
@@ -244,11 +242,10 @@ impl Prober {
 
     /// Runs one probe on new connections, and checks both eras unless the user chose one.
     pub(crate) async fn once(&self, cancel: &CancellationToken) -> Document {
-        let job = self.job_knowing(is_old_revision);
-        let extras = self.extras.with_other_era();
-        let Surveyed {
-            survey, readings, ..
-        } = run_with(&self.dialer, job, &extras, cancel).await;
+        let mut job = self.job_knowing(is_old_revision);
+        job.checks_other_era = true;
+        let mut survey = probe::survey(&self.dialer, &job, cancel).await;
+        let readings = std::mem::take(&mut survey.readings);
         let tools = ToolDetails::new(&survey, &readings.results, self.shown);
         let known = survey.era;
         self.remember_era(known);
@@ -300,14 +297,10 @@ impl Prober {
     /// Runs one probe in one era, as a client does.
     pub(crate) async fn once_for_load(&self, cancel: &CancellationToken) -> Report {
         // No client sends the `initialize` by which a probe detects a modern server.
-        let job =
+        let mut job =
             self.job_knowing(|revision| revision.era() == Era::Modern || is_old_revision(revision));
-        let extras = Extras {
-            clients: None,
-            browser: None,
-            ..self.extras.clone()
-        };
-        let Surveyed { survey, .. } = run_with(&self.dialer, job, &extras, cancel).await;
+        (job.clients, job.browser) = (None, None);
+        let survey = probe::survey(&self.dialer, &job, cancel).await;
         self.remember_era(survey.era);
         let mut report = self.compare(survey);
         secrets::hide_in_report(&mut report, &self.secrets);

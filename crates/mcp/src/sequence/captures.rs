@@ -7,8 +7,7 @@ use model::{CheckId, Severity, Step, capture, flow, has_assertion};
 use serde_json::Value;
 
 use super::Sequence;
-use super::options::PlanOptions;
-use crate::plan::ToolCall;
+use crate::plan::{Plan, ToolCall};
 
 /// Decides which calls cannot be made after a path has exceeded a limit.
 #[derive(Debug)]
@@ -21,10 +20,10 @@ pub(super) struct Skips {
 }
 
 impl Skips {
-    pub(super) fn new(options: &PlanOptions) -> Self {
+    pub(super) fn new(plan: &Plan) -> Self {
         Self {
             uncaptured: BTreeSet::new(),
-            unrepeatable_tools: options.unrepeatable_tools.clone(),
+            unrepeatable_tools: plan.unrepeatable_tools.clone(),
             lacks_guard: false,
         }
     }

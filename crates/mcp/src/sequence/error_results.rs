@@ -25,7 +25,9 @@ pub enum ErrorRule {
 }
 
 impl ErrorRule {
-    pub(super) fn of(options: &MonitorOptions) -> Self {
+    /// Returns the rule that a monitor asks for.
+    #[must_use]
+    pub fn of(options: &MonitorOptions) -> Self {
         if options.always_fails_on_error_result() {
             Self::Always
         } else if options.watches_results() {
@@ -85,7 +87,7 @@ impl Sequence {
             return Err(fault());
         }
 
-        if self.error_rule != ErrorRule::Always {
+        if self.plan.error_rule != ErrorRule::Always {
             let assertions = &self.plan.calls[position].expect.assertions;
             // An assertion that fails the probe describes the problem itself.
             let is_reported = has_failed_assertion
@@ -95,7 +97,7 @@ impl Sequence {
             }
             self.findings.judged_calls.erring.push(position);
         }
-        if !self.error_rule.covers(position) {
+        if !self.plan.error_rule.covers(position) {
             return Ok(());
         }
 

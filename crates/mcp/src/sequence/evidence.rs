@@ -104,7 +104,7 @@ pub fn sent_arguments(sequence: &Sequence) -> Vec<Value> {
         values.extend(names.iter().filter_map(|name| captured.get(name).cloned()));
         values.push(model::flow::filled(&call.arguments, captured).into());
     }
-    values.extend(sequence.reads.iter().map(|it| it.secrets.clone()));
+    values.extend(sequence.plan.reads.iter().map(|it| it.secrets.clone()));
     values
 }
 

@@ -21,7 +21,7 @@ impl Sequence {
     /// Repeats the refusal instead of making the calls, if they are paused. A success would show a
     /// recovery of tools that were not called.
     pub(super) fn skip_paused_calls(&mut self, now: Instant) -> bool {
-        let Some(paused) = self.paused_calls.take() else {
+        let Some(paused) = self.plan.paused_calls.take() else {
             return false;
         };
 

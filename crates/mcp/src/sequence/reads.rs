@@ -22,7 +22,8 @@ pub struct Read {
 
 impl Read {
     /// Returns a monitor's requests, in the order of their steps.
-    pub(super) fn all(options: &MonitorOptions) -> Vec<Self> {
+    #[must_use]
+    pub fn all(options: &MonitorOptions) -> Vec<Self> {
         let resources = options.read_resources.iter().map(|uri| Self::resource(uri));
         let prompts = options.get_prompts.iter().map(|it| {
             let params = json!({ "name": it.name, "arguments": it.arguments });
@@ -109,7 +110,8 @@ fn split_secrets(uri: &str) -> (String, Vec<&str>) {
 impl Sequence {
     /// Returns the request that `step` makes next. They precede the list itself.
     pub(super) fn next_read(&self, step: Step) -> Option<&Read> {
-        self.reads
+        self.plan
+            .reads
             .get(self.reads_done)
             .filter(|it| it.list.step() == step)
     }

@@ -9,25 +9,12 @@ use serde_json::Map;
 
 use super::depth::Depth;
 use super::list_changes::ListChanges;
-use super::options::PlanOptions;
 use super::{Detection, Sequence, affinity, flow, listener, teardown, widgets};
 use crate::exchange::Request;
 use crate::findings::Findings;
 use crate::plan::Plan;
 use crate::request::ProtocolState;
 use crate::results::{Announced, Items, Tools};
-
-/// Starts a probe like [`Sequence::with_first_id`], with the given depth and options.
-#[must_use]
-pub fn with_depth(
-    plan: Plan,
-    depth: Depth,
-    options: &PlanOptions,
-    first_id: u32,
-    now: Instant,
-) -> Sequence {
-    Sequence::with_depth(plan, depth, options, first_id, now)
-}
 
 /// Returns a request that shows whether the server requires authentication, and opens no session.
 /// It is a modern request only if the server is known to tolerate one.
@@ -43,7 +30,7 @@ pub fn challenge_request(plan: &Plan, id: u32, now: Instant) -> Request {
         (Era::Legacy, Step::ToolsList)
     };
 
-    let mut protocol = Sequence::new(plan.clone(), now).protocol;
+    let mut protocol = Sequence::new(plan.clone().for_side_session(), now).protocol;
     protocol.reset(era, plan.url.as_url());
     protocol.message(step, Some(id.into()), Map::new())
 }
@@ -54,26 +41,16 @@ impl Sequence {
     pub const FIRST_IDS: Range<u32> = 1 << 20..1 << 30;
 
     /// Starts a probe at `now` and queues its first request, which has the ID 1. For a server that
-    /// has users, prefer [`Self::with_first_id`].
+    /// has users, prefer [`Self::with_depth`].
     #[must_use]
     pub fn new(plan: Plan, now: Instant) -> Self {
-        Self::with_first_id(plan, 1, now)
+        Self::with_depth(plan, Depth::Standard, 1, now)
     }
 
     /// Starts a probe whose request IDs count from `first_id`. Draw it at random from
     /// [`Self::FIRST_IDS`].
     #[must_use]
-    pub(crate) fn with_first_id(plan: Plan, first_id: u32, now: Instant) -> Self {
-        Self::with_depth(plan, Depth::Standard, PlanOptions::NONE, first_id, now)
-    }
-
-    fn with_depth(
-        mut plan: Plan,
-        depth: Depth,
-        options: &PlanOptions,
-        first_id: u32,
-        now: Instant,
-    ) -> Self {
+    pub fn with_depth(mut plan: Plan, depth: Depth, first_id: u32, now: Instant) -> Self {
         let era = first_era(&mut plan);
         let record = plan.known.filter(|record| record.revision.era() == era);
         let transport = record.map_or(Transport::StreamableHttp, |record| record.transport);
@@ -90,11 +67,10 @@ impl Sequence {
                 client: plan.client.clone(),
                 declares_elicitation: super::input::has_answers(&plan),
                 declares_widgets: depth == Depth::Widgets,
-                additions: options.additions.clone(),
+                additions: plan.additions.clone(),
             },
             deadline: flow::after(now, plan.total_timeout),
-            traced_origin: (options.sends_trace_header).then(|| plan.url.as_url().origin()),
-            plan,
+            traced_origin: plan.sends_trace_header.then(|| plan.url.as_url().origin()),
             depth,
             findings: Findings::default(),
             commands: VecDeque::new(),
@@ -107,32 +83,30 @@ impl Sequence {
             discarded: 0,
             next_exchange: 0,
             next_id: first_id.into(),
-            paused_calls: options.paused_calls.clone(),
             detection: Detection::Inactive,
             was_old: record.is_some_and(|record| is_old_revision(record.revision)),
             deferred_failure: None,
             has_retried_handshake: false,
             announced: Announced::default(),
             tools,
-            list_changes: ListChanges::new(options.list_wait),
+            list_changes: ListChanges::new(plan.list_wait),
             items: Items::default(),
             next_call: 0,
             called: Vec::new(),
             input_rounds: 0,
             refused_request: None,
             captured: BTreeMap::new(),
-            skips: super::captures::Skips::new(options),
+            skips: super::captures::Skips::new(&plan),
             path_budget: PathBudget::default(),
             trials: VecDeque::new(),
             skips_trials: false,
-            reads: options.reads.clone(),
             reads_done: 0,
-            error_rule: options.error_rule.clone(),
             widgets: widgets::Widgets::default(),
             server_requests: 0,
             side_exchanges: BTreeMap::new(),
             sessions: teardown::Sessions::default(),
             teardown: teardown::Teardown::default(),
+            plan,
         };
 
         if sequence.may_change_era() && era == Era::Legacy {

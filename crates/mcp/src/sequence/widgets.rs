@@ -156,7 +156,7 @@ impl Sequence {
         }
 
         let omitted = self.widgets.tools.len().saturating_sub(MAX_WIDGETS);
-        for read in std::mem::take(&mut self.reads) {
+        for read in std::mem::take(&mut self.plan.reads) {
             if let Some(uri) = read.params.get("uri").and_then(Value::as_str) {
                 self.widgets
                     .tools
@@ -174,7 +174,7 @@ impl Sequence {
             if naming == WidgetNaming::Standard && !uri.starts_with("ui://") {
                 read = WidgetRead::WrongScheme;
             } else if uri.len() <= MAX_URL_BYTES {
-                self.reads.push(Read::resource(&uri));
+                self.plan.reads.push(Read::resource(&uri));
             }
             resources.push(WidgetResource {
                 tool,
@@ -190,7 +190,7 @@ impl Sequence {
     /// Returns the widget that the current step reads.
     fn current_widget(&mut self) -> Option<&mut WidgetResource> {
         let resources = self.widgets.resources.as_mut()?;
-        let uri = self.reads.get(self.reads_done)?.params.get("uri")?;
+        let uri = self.plan.reads.get(self.reads_done)?.params.get("uri")?;
         resources.iter_mut().find(|resource| *uri == resource.uri)
     }
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use auth::{Client, Credential, Proof, Secret};
-use dial::{Alpn, DialerOptions, Origin};
+use dial::{DialerOptions, Origin};
 use model::{Outcome, Severity};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::{Contact, Network, survey};
+use crate::survey;
 
 const DAY: i64 = 24 * 3600;
 
@@ -46,18 +46,13 @@ fn authorized(target: TargetUrl, issuer: Option<url::Url>) -> Job {
         method: None,
     });
     Job {
-        plan: Plan::new(target, ClientInfo::parallax()),
-        headers: HeaderMap::new(),
-        origin: Origin::Operator,
-        proxy: None,
-        network: Network::default(),
-        health: None,
-        alpn: Alpn::Any,
         authorizer: Some(Arc::new(authorizer)),
-        is_renewed: false,
         examines_walls: true,
-        wall: jiff::Timestamp::UNIX_EPOCH,
-        contact: Contact::default(),
+        ..Job::new(
+            Plan::new(target, ClientInfo::parallax()),
+            Origin::Operator,
+            jiff::Timestamp::UNIX_EPOCH,
+        )
     }
 }
 
@@ -65,7 +60,7 @@ fn authorized(target: TargetUrl, issuer: Option<url::Url>) -> Job {
 async fn probe_does_not_run_without_token_after_challenge_request_fails() {
     let job = authorized(starting_server().await, None);
     let dialer = Dialer::new(DialerOptions::default()).unwrap();
-    let found = survey(&dialer, job, &CancellationToken::new()).await;
+    let found = survey(&dialer, &job, &CancellationToken::new()).await;
     let failed = Outcome::Failed(Failure {
         step: Step::Discover,
         phase: Phase::Wait,
@@ -133,7 +128,7 @@ async fn obtains_token_even_if_challenge_request_times_out() {
     let target = issuer.join("/mcp").unwrap().as_str().parse().unwrap();
     let job = authorized(target, Some(issuer));
     let dialer = Dialer::new(DialerOptions::default()).unwrap();
-    let found = survey(&dialer, job, &CancellationToken::new()).await;
+    let found = survey(&dialer, &job, &CancellationToken::new()).await;
     let reason = found.report.outcome.reason();
     assert_eq!(reason, Some(Reason::Upstream5xx), "{:#?}", found.report);
 }
@@ -184,7 +179,7 @@ async fn reports_failing_client_with_a_configured_issuer_and_with_a_cached_token
         let target = origin.join("/mcp").unwrap().as_str().parse().unwrap();
         let job = authorized(target, issuer);
         for is_cached in [false, true] {
-            let found = survey(&dialer, job.clone(), &CancellationToken::new()).await;
+            let found = survey(&dialer, &job, &CancellationToken::new()).await;
             let report = found.report;
             assert_eq!(report.auth.is_none(), is_cached, "{report:#?}");
             let check = report.checks.iter().find(|it| it.id == CheckId::AuthAs);

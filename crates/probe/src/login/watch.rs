@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use auth::LoginCheck;
 use dial::Dialer;
-use mcp::PlanOptions;
 use model::Failure;
 use model::login::is_challenge;
 use tokio_util::sync::CancellationToken;
@@ -14,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::{conclude, failure_of};
 use crate::access::{self, Access};
 use crate::clock::now;
-use crate::report::{self, Surveyed};
+use crate::report::{self, Survey};
 use crate::{Job, driver};
 
 /// The settings of the default check.
@@ -51,27 +50,26 @@ impl LoginWatch {
         &self,
         dialer: &Dialer,
         job: &Job,
-        options: &PlanOptions,
         cancel: &CancellationToken,
-    ) -> Surveyed {
+    ) -> Survey {
         let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let (mut probed, comparison) =
-            driver::collect(dialer, job, options, Access::default(), cancel).await;
+            driver::collect(dialer, job, Access::default(), cancel).await;
         let challenges = probed.challenges.take().unwrap_or_default();
-        let mut surveyed = report::assemble(*probed, comparison);
+        let mut survey = report::assemble(*probed, comparison);
 
-        if is_challenge(&surveyed.survey.report.outcome)
+        if is_challenge(&survey.report.outcome)
             && (self.has_worked || self.check.is_advertised(job.plan.url.as_url(), &challenges))
         {
             let left = deadline.saturating_duration_since(now());
-            let follow = Box::pin(self.follow(dialer, job, &challenges, left, &mut surveyed));
+            let follow = Box::pin(self.follow(dialer, job, &challenges, left, &mut survey));
             if cancel.run_until_cancelled(follow).await.is_none() {
                 // The 401 alone would end an outage of the login.
                 let reason = model::Reason::Cancelled;
-                surveyed.survey.report.outcome = model::Outcome::Inconclusive { reason };
+                survey.report.outcome = model::Outcome::Inconclusive { reason };
             }
         }
-        surveyed
+        survey
     }
 
     /// Follows a 401 to the issuer's endpoints.
@@ -81,7 +79,7 @@ impl LoginWatch {
         job: &Job,
         challenges: &[String],
         left: Duration,
-        surveyed: &mut Surveyed,
+        survey: &mut Survey,
     ) {
         // A login that cannot fail the probe must not delay its result for long.
         let timeout = if self.has_worked {
@@ -89,17 +87,17 @@ impl LoginWatch {
         } else {
             left.min(job.plan.step_timeout)
         };
-        let home = access::home(job, surveyed.survey.report.connection.as_ref(), Vec::new());
+        let home = access::home(job, survey.report.connection.as_ref(), Vec::new());
         let checked = self.check.run(dialer, home, challenges, timeout).await;
 
         let is_failing = self.check.is_failing(job.plan.url.as_url(), &checked);
         let failure = checked.failure.as_ref().filter(|_| is_failing);
-        surveyed.readings.login = match failure {
+        survey.readings.login = match failure {
             Some(failure) => Some(WatchedLogin::Fails(failure_of(failure))),
             None => checked.works.then_some(WatchedLogin::Works),
         };
         if is_failing && self.has_worked {
-            conclude(surveyed, job, None, Some(checked));
+            conclude(survey, job, None, Some(checked));
         }
     }
 }

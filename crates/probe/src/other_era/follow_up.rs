@@ -43,7 +43,7 @@ pub async fn follow_up_era(
         let Some(read) = read_lists(dialer, &job, policy, timeout, depth, cancel).await else {
             return OtherEra::Unknown;
         };
-        let report = &read.survey.report;
+        let report = &read.report;
         let found = match era {
             Era::Legacy => legacy_faults::judge(report, false, &job.plan),
             Era::Modern => modern_era::judge(report),

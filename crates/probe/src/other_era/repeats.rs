@@ -58,18 +58,12 @@ pub(super) async fn decide(
         } else {
             (difference.legacy, &mut legacy_repeats)
         };
-        match tool_lists::names(&read.survey) {
+        match tool_lists::names(&read) {
             Some(names) if tool_lists::identity(&names) != expected => return OtherEra::Unknown,
             Some(_) => *repeats += 1,
             None => {}
         }
-        if read
-            .survey
-            .report
-            .outcome
-            .reason()
-            .is_some_and(asks_to_stop)
-        {
+        if read.report.outcome.reason().is_some_and(asks_to_stop) {
             break;
         }
     }

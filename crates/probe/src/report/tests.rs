@@ -20,16 +20,14 @@ fn a_url_does_not_change_the_servers_name_in_a_degraded_report() {
         wall: jiff::Timestamp::UNIX_EPOCH,
         elapsed: Duration::ZERO,
     };
-    let mut survey = assemble(probed, None).survey;
+    let mut survey = assemble(probed, None);
     survey.report.outcome = Outcome::Degraded {
         checks: vec![CheckId::NetTls],
     };
     let server = serde_json::json!({ "name": "github-mcp-server", "version": "1 s3cr3t" });
     survey.report.server = serde_json::from_value(server).unwrap();
     let secrets = vec!["s3cr3t".to_owned()];
-    let Surveyed { survey, .. } = finish(survey, None, Readings::default(), secrets, || {
-        Sent::new(Vec::new(), &[])
-    });
+    let survey = finish(survey, None, secrets, || Sent::new(Vec::new(), &[]));
     let server = survey.report.server.unwrap();
     assert_eq!(
         (&*server.name, &*server.version),

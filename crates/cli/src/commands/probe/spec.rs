@@ -2,7 +2,7 @@
 
 use dial::{Dialer, DialerOptions};
 use model::{MonitorDefinition, Report, Usage};
-use probe::{Contact, Surveyed, Template, run_with};
+use probe::{Contact, Template};
 use tokio_util::sync::CancellationToken;
 
 use super::claude::NetworkRules;
@@ -47,18 +47,11 @@ pub(crate) async fn try_monitor(
     let dialer = Dialer::new(DialerOptions::default()).map_err(|error| error.to_string())?;
     let mut job = template.job(template.plan.clone(), &contact()?, telemetry::clock::wall());
     job.plan.keep_listing = true;
+    job.checks_other_era = true;
     let rules = NetworkRules::of(&definition, &dialer).map_err(|error| error.to_string())?;
 
-    let Surveyed {
-        survey, readings, ..
-    } = run_with(
-        &template.dialer(&dialer),
-        job.clone(),
-        &template.extras.with_other_era(),
-        &CancellationToken::new(),
-    )
-    .await;
-    let mut tools = ToolDetails::new(&survey, &readings.results, shown);
+    let survey = probe::survey(&template.dialer(&dialer), &job, &CancellationToken::new()).await;
+    let mut tools = ToolDetails::new(&survey, &survey.readings.results, shown);
     if has_calls {
         tools.suggestions = None;
     }

@@ -4,7 +4,7 @@ use model::CallLimit;
 
 use super::*;
 use crate::limits::MAX_BODY_BYTES;
-use crate::{Depth, PlanOptions, call_limit, unchecked_tools, with_depth};
+use crate::{call_limit, unchecked_tools};
 
 /// Runs a probe whose call gets `answer`, and whose other requests go to `server`.
 fn calling(server: fn(&Request) -> Action, answer: impl Fn(&Request) -> Action) -> Run {
@@ -69,12 +69,12 @@ fn names_the_answer_that_a_modern_tool_needs() {
     reason = "the start of the simulated clock"
 )]
 fn a_call_that_is_not_idempotent_is_not_repeated_to_learn_its_question() {
-    let options = PlanOptions {
+    let plan = Plan {
         unrepeatable_tools: vec!["echo".to_owned()],
-        ..PlanOptions::default()
+        ..call_plan()
     };
     let now = Instant::now();
-    let sequence = with_depth(call_plan(), Depth::Standard, &options, 1, now);
+    let sequence = Sequence::new(plan, now);
     let required = json!({ "requiredCapabilities": { "elicitation": { "form": {} } } });
     let server = |request: &Request| match name_of(request).as_str() {
         "tools/call" => Action::Json(400, err(request, -32021, required.clone())),

@@ -2,7 +2,7 @@
 
 use super::expectations::{body, called, plan_with};
 use super::*;
-use crate::{Depth, ErrorRule, PlanOptions, judged_calls, with_depth};
+use crate::{ErrorRule, judged_calls};
 
 const DEAD: &str = "Error: could not connect to database";
 
@@ -21,14 +21,13 @@ fn probe(error_rule: ErrorRule, calls: Value) -> Run {
         let result = json!({ "resultType": "complete", "content": content });
         Action::Json(200, ok(request, result))
     };
-    let options = PlanOptions {
+    let plan = Plan {
         error_rule,
-        ..PlanOptions::default()
+        ..plan_with(calls, json!({}))
     };
 
     let now = Instant::now();
-    let plan = plan_with(calls, json!({}));
-    let sequence = with_depth(plan, Depth::Standard, &options, 1, now);
+    let sequence = Sequence::new(plan, now);
     run_sequence(sequence, now, server, |_, _, _| false)
 }
 

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use super::*;
 use crate::listing::tools_hash;
-use crate::{Depth, ListWait, Listing, PlanOptions, read_lists, with_depth};
+use crate::{ListWait, Listing, read_lists};
 
 const CHANGED: &[u8] =
     b"data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/tools/list_changed\"}\n\n";
@@ -56,17 +56,9 @@ fn probe_stages(mut plan: Plan, list_wait: ListWait, lists: &[Vec<Value>], delay
     };
 
     plan.era = EraPolicy::Legacy;
-    let options = PlanOptions {
-        list_wait,
-        ..PlanOptions::default()
-    };
+    plan.list_wait = list_wait;
     let now = Instant::now();
-    run_sequence(
-        with_depth(plan, Depth::Standard, &options, 1, now),
-        now,
-        server,
-        idle,
-    )
+    run_sequence(Sequence::new(plan, now), now, server, idle)
 }
 
 fn probe(list_wait: ListWait, connects: bool) -> Run {

@@ -3,7 +3,6 @@
 use model::TraceId;
 
 use super::*;
-use crate::{Depth, PlanOptions, with_depth};
 
 /// `traceparent` is an unprefixed key in `_meta` (SEP-414).
 #[test]
@@ -46,13 +45,10 @@ fn header(request: &Request) -> Option<&str> {
 )]
 fn run_with_header(mut plan: Plan, server: impl FnMut(&Request) -> Action) -> Run {
     plan.trace = Some(TraceId::new(7));
-    let options = PlanOptions {
-        sends_trace_header: true,
-        ..PlanOptions::default()
-    };
+    plan.sends_trace_header = true;
 
     let now = Instant::now();
-    let sequence = with_depth(plan, Depth::Standard, &options, 1, now);
+    let sequence = Sequence::new(plan, now);
     run_sequence(sequence, now, server, |_, _, _| false)
 }
 
