@@ -134,7 +134,7 @@ impl Client {
         }
         let http = builder.build();
         Ok(Self {
-            http: http.map_err(|error| Failure::Connect(failure::describe(&error)))?,
+            http: http.map_err(|error| Failure::connect(&error))?,
             server,
             resolver,
             tls,
@@ -172,11 +172,13 @@ impl Client {
         if let Some(proxy) = proxy
             && response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED
         {
-            return Err(Failure::Connect(format!(
-                "{}: proxy {proxy}: missing or wrong user name and password (407); use \
-                 http://user:password@host:port",
-                Reason::ProxyFailed
-            )));
+            return Err(Failure::Connect(failure::Cause {
+                reason: Some(Reason::ProxyFailed),
+                description: format!(
+                    "proxy {proxy}: missing or wrong user name and password (407); use \
+                     http://user:password@host:port"
+                ),
+            }));
         }
         Ok(Streaming {
             status: response.status(),
@@ -206,7 +208,7 @@ impl Client {
         } else if let Some(cause) = failure::io_cause(error) {
             return self.tls.explain(&self.resolver.latest(), cause).into();
         }
-        Failure::Connect(failure::describe(error))
+        Failure::connect(error)
     }
 }
 

@@ -16,7 +16,6 @@
 
 mod client;
 mod failure;
-mod legacy;
 mod resolver;
 
 use std::time::{Duration, SystemTime};
@@ -27,7 +26,6 @@ use http::{HeaderMap, Method, StatusCode, header};
 use url::Url;
 
 pub use client::{Client, ClientOptions, Streaming};
-pub use legacy::reason;
 
 use failure::Failure;
 
@@ -98,11 +96,13 @@ pub struct FetchError {
     pub host: String,
     /// What failed. A connection failure starts with its reason code, such as `tcp_refused: `.
     pub problem: String,
+    /// Why the connection failed. `None` for other errors, such as a response that is too large.
+    pub reason: Option<model::Reason>,
 }
 
 impl FetchError {
     fn add_proxy_hint(&mut self) {
-        if reason(self) != Some(model::Reason::DnsBlockedAddr)
+        if self.reason != Some(model::Reason::DnsBlockedAddr)
             && let Ok(server) = self.host.parse()
             && let Some(variable) = ignored_proxy_variable(&server)
         {
@@ -116,6 +116,7 @@ impl FetchError {
         Self {
             host: url.origin().ascii_serialization(),
             problem: failure.to_string(),
+            reason: failure.reason(),
         }
     }
 }

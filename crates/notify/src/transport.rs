@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use dial::{DialError, Dialer, EgressProxy, NOT_ON_ALLOW_LIST, Origin, PLAIN_HTTP_BLOCKED};
-use fetch::{Client, ClientOptions, Fetch, FetchError, reason as failure_reason};
+use fetch::{Client, ClientOptions, Fetch, FetchError};
 use http::{HeaderMap, Method, StatusCode, header};
 use model::Reason;
 use resource::Channel;
@@ -148,9 +148,8 @@ impl Transport {
             // The destination has passed the policy, and the operator chose the proxy.
             (origin, options.proxy) = (Origin::Operator, Some(proxy.clone()));
         }
-        let failed = |error: FetchError| {
-            self.connection_failure(failure_reason(&error), &error.problem, &post.url)
-        };
+        let failed =
+            |error: FetchError| self.connection_failure(error.reason, &error.problem, &post.url);
         let client = Client::new(&self.dialer, origin, &post.url, &options);
         let request = Fetch {
             headers: post.headers,

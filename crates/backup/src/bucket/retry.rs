@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use fetch::{Answer, FetchError, reason as failure_reason};
+use fetch::{Answer, FetchError};
 use model::{Reason, backoff as backoff_delay};
 
 /// The maximum number of attempts of one request.
@@ -56,7 +56,7 @@ fn is_transient(answer: &Result<Answer, FetchError>) -> bool {
             _ => TRANSIENT_CODES.contains(&super::code(&answer.body).as_str()),
         },
         Err(error) => !matches!(
-            failure_reason(error),
+            error.reason,
             Some(
                 Reason::TlsCertExpired
                     | Reason::TlsCertNotYetValid
@@ -105,9 +105,12 @@ mod tests {
         }
         for reason in Reason::ALL {
             let is_retried = !reason.as_str().starts_with("tls_cert_");
-            let host = String::new();
-            let problem = format!("{reason}: any description");
-            assert_eq!(is_transient(&Err(FetchError { host, problem })), is_retried);
+            let error = FetchError {
+                host: String::new(),
+                problem: String::new(),
+                reason: Some(*reason),
+            };
+            assert_eq!(is_transient(&Err(error)), is_retried);
         }
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use api_types::gate_evidence::ConditionState;
 use dial::{Dialer, EgressProxy, Origin};
-use fetch::{CachedConnection, Fetch, fetch_over, reason as failure_reason};
+use fetch::{CachedConnection, Fetch, fetch_over};
 use http::{Method, StatusCode};
 use model::Reason;
 use model::monitor::PromqlSpec;
@@ -164,7 +164,7 @@ impl Prometheus {
         };
         let response = fetch_over(connection, &self.dialer, origin, request).await;
         let response = response.map_err(|error| {
-            if failure_reason(&error) == Some(Reason::DnsBlockedAddr) {
+            if error.reason == Some(Reason::DnsBlockedAddr) {
                 return "the address of --prometheus-url is blocked; add it to --allow".to_owned();
             }
             format!("the query failed: {}", error.problem)
