@@ -308,7 +308,7 @@ fn detail(report: &Report) -> v1::OutcomeDetail {
     let text = truncate(&summary(report), limits::MAX_TEXT_BYTES);
     v1::OutcomeDetail {
         steps: timings(report),
-        edge: String::new(),
+        response_json: String::new(),
         address: connection
             .filter(|c| c.proxy.is_none())
             .map(|c| c.address.clone())

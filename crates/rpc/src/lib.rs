@@ -6,7 +6,6 @@
 //! field that no supported release uses becomes `reserved`.
 
 mod call_limit;
-mod challenge;
 pub mod convert;
 mod failing_part;
 mod lifetime;
@@ -20,7 +19,6 @@ mod watched_fault;
 mod window_parts;
 
 pub use call_limit::{attach_call_limit, call_limit_of};
-pub use challenge::is_browser_challenge;
 pub use failing_part::{attach_failing_part, issuer_host, working_era};
 pub use lifetime::attach_lifetime;
 pub use probe_spec::{decode_probe, encode_probe, unknown_options};

@@ -1,7 +1,4 @@
 //! Carries the response to a failed probe in an outcome record.
-//!
-//! The generated types cannot gain a field, so the response is JSON in `OutcomeDetail.edge`, which
-//! no release has used for anything else.
 
 use model::mask;
 use model::response::{self, Captured};
@@ -18,14 +15,14 @@ pub fn attach_response(record: &mut v1::ProbeOutcome, mut captured: Captured) {
     let max = captured.body.len().saturating_sub(excess);
     response::shorten(&mut captured.body, &mut captured.body_note, max);
     if let Some(detail) = &mut record.detail {
-        detail.edge = encode(&captured);
+        detail.response_json = encode(&captured);
     }
 }
 
 /// Returns the response in a record, escaped and within its limits.
 #[must_use]
 pub fn response_of(record: &v1::ProbeOutcome) -> Option<Captured> {
-    let captured: Captured = serde_json::from_str(&record.detail.as_ref()?.edge).ok()?;
+    let captured: Captured = serde_json::from_str(&record.detail.as_ref()?.response_json).ok()?;
     Some(captured.bounded())
 }
 
@@ -56,7 +53,7 @@ pub fn without_response(record: &v1::Record) -> Option<v1::Record> {
     let has_response = outcome
         .detail
         .as_ref()
-        .is_some_and(|detail| !detail.edge.is_empty());
+        .is_some_and(|detail| !detail.response_json.is_empty());
     let has_quote = outcome
         .result_check
         .as_ref()
@@ -67,7 +64,7 @@ pub fn without_response(record: &v1::Record) -> Option<v1::Record> {
 
     let mut outcome = outcome.clone();
     if let Some(detail) = &mut outcome.detail {
-        detail.edge.clear();
+        detail.response_json.clear();
     }
     if let Some(check) = &mut outcome.result_check {
         crate::result_check::omit_quotes(check);

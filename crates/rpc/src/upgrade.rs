@@ -36,6 +36,13 @@ pub fn upgrade(record: &mut v1::Record) {
     if probe.states_quota.is_none() && detail.text.contains("(this client's quota)") {
         probe.states_quota = Some(true);
     }
+    // Up to 0.10.0.
+    if probe.is_browser_challenge.is_none()
+        && probe.reason() == v1::Reason::WafChallenge
+        && detail.text.contains("sent a browser challenge")
+    {
+        probe.is_browser_challenge = Some(true);
+    }
     // Up to 0.5.0.
     if probe.failing_check.is_none() && probe.kind() == v1::OutcomeKind::Degraded {
         probe.failing_check = failing_check(&detail.text, &probe.degraded_checks);
@@ -101,6 +108,29 @@ mod tests {
             let mut probe = probe(text, 429);
             probe.states_quota = field;
             assert_eq!(stored(probe).states_quota(), expected, "{field:?} {text}");
+        }
+    }
+
+    #[test]
+    fn a_browser_challenge_is_read_from_the_text_only_without_the_field() {
+        use v1::Reason::{Forbidden, WafChallenge};
+        let challenge =
+            "429 Too Many Requests, Vercel sent a browser challenge; exempt this client";
+        for (reason, field, text, expected) in [
+            (WafChallenge, None, "403 Forbidden: blocked", false),
+            (WafChallenge, None, challenge, true),
+            (WafChallenge, Some(true), "403 Forbidden", true),
+            (WafChallenge, Some(false), challenge, false),
+            (Forbidden, None, challenge, false),
+        ] {
+            let mut probe = probe(text, 403);
+            probe.set_reason(reason);
+            probe.is_browser_challenge = field;
+            assert_eq!(
+                stored(probe).is_browser_challenge(),
+                expected,
+                "{field:?} {text}"
+            );
         }
     }
 

@@ -228,7 +228,7 @@ fn error_page() -> v1::ProbeOutcome {
         reason: v1::Reason::Upstream5xx.into(),
         failed_phase: Phase::Wait.into(),
         detail: Some(v1::OutcomeDetail {
-            edge: response.to_string(),
+            response_json: response.to_string(),
             http_status: 503,
             text: "the server returned HTTP 503".to_owned(),
             ..Default::default()

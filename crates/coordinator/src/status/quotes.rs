@@ -7,9 +7,7 @@
 use http::StatusCode;
 use model::response::Captured;
 use model::{CheckId, Class, Outcome, Reason, Report};
-use rpc::{
-    attach_response, convert, finding_of, is_browser_challenge, omit_quotes, response_of, v1,
-};
+use rpc::{attach_response, convert, finding_of, omit_quotes, response_of, v1};
 
 use super::legacy::quoted_response;
 use super::monitor_states::MonitorStates;
@@ -55,16 +53,13 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
         .is_some_and(|outcome| is_own(outcome, status.is_some()))
     {
         if let Some(detail) = &mut record.detail {
-            detail.edge.clear();
+            detail.response_json.clear();
         }
         return;
     }
 
     // The response is only in the description if the agent has sent the response before.
     let response = response_of(record).unwrap_or_else(|| quoted_response(finding_of(record)));
-    if is_browser_challenge(record) {
-        record.is_browser_challenge = Some(true);
-    }
 
     let check = record.failing_check.as_ref();
     let codes = Codes {
@@ -77,7 +72,7 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
             .as_ref()
             .and_then(|outcome| describe(outcome, codes))
             .unwrap_or_default();
-        detail.edge.clear();
+        detail.response_json.clear();
     }
     if let Some(Outcome::Failed(_)) = outcome {
         replace_response(record, codes.rpc_code);
@@ -254,7 +249,7 @@ mod tests {
         rpc::mask_secrets(&mut record);
         let response = response_of(&record).unwrap();
         assert_eq!(response.body, "no postgres://app:[redacted]");
-        record.detail.as_mut().unwrap().edge.clear();
+        record.detail.as_mut().unwrap().response_json.clear();
         let kept = format!("{record:?} {response:?}");
         assert!(!kept.contains("hunt") && kept.contains("@db"), "{kept}");
     }

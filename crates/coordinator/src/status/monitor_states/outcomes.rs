@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use model::{Outcome, response};
 use rpc::convert::{self, ConvertError};
-use rpc::{NOT_CHECKED, call_limit_of, is_browser_challenge, v1};
+use rpc::{NOT_CHECKED, call_limit_of, v1};
 use verdict::{
     Ms, ProbeResult, Seen, StatedQuota, Timing, handle_result, has_era_fault,
     tool_with_wrong_results,
@@ -320,7 +320,8 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         tool: (!record.failed_tool.is_empty()).then(|| record.failed_tool.clone()),
         confirms: (!record.confirmation_id.is_empty()).then_some(record.confirmed_calls),
         retry_after: retry_after.map(|seconds| u64::from(seconds) * 1000),
-        is_browser_challenge: is_browser_challenge(record),
+        is_browser_challenge: record.is_browser_challenge()
+            && record.reason() == v1::Reason::WafChallenge,
         call_limit: call_limit_of(record),
         ..Seen::default()
     }
