@@ -10,7 +10,7 @@ use assessment::{
     limits_only_calls, needs_history, shows_success,
 };
 use incident::{Ms, Topic};
-use verdict::{Explanations, Transition, is_past_outage};
+use verdict::{Transition, is_past_outage};
 
 use crate::detectors::network::path_warning;
 use crate::facts::{Facts, witness};
@@ -77,7 +77,7 @@ impl Tracker {
         name: &str,
         transition: &Transition,
     ) -> Result<(), E> {
-        let agents = Explanations::read(&transition.evidence).reached_by;
+        let agents = &transition.evidence.explanations.reached_by;
         let served = Vec::from_iter(
             agents
                 .iter()

@@ -2,7 +2,7 @@
 
 use model::ERROR_RESULT;
 use model::verdict::Verdict;
-use verdict::{Explanations, Ms, RuleId, Transition, VerdictCause, recorded_first_failure};
+use verdict::{Ms, RuleId, Transition, VerdictCause, recorded_first_failure};
 
 use crate::access::{Access, Answer};
 use crate::state::Assessment;
@@ -22,7 +22,9 @@ impl Closure {
     pub(crate) fn of(transition: &Transition) -> Option<Self> {
         let is_new_baseline =
             VerdictCause::of(transition.reason.as_deref()) == Some(VerdictCause::NewBaseline);
-        Explanations::read(&transition.evidence)
+        transition
+            .evidence
+            .explanations
             .follows_edit
             .then_some(Self::Edited)
             .or(is_new_baseline.then_some(Self::NewBaseline))

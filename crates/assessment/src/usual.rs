@@ -2,7 +2,7 @@
 
 use model::Reason;
 use model::verdict::Verdict;
-use verdict::{Explanations, RuleId, Transition, is_refusal as is_refusal_reason};
+use verdict::{RuleId, Transition, is_refusal as is_refusal_reason};
 
 use crate::access::{Access, Answer, Credential, is_refusal, is_serving};
 use crate::grade::is_challenge;
@@ -56,7 +56,7 @@ pub fn access(
 }
 
 fn challenges_everybody(transition: &Transition) -> bool {
-    Explanations::read(&transition.evidence).is_total_challenge == Some(true)
+    transition.evidence.explanations.is_total_challenge == Some(true)
 }
 
 /// Returns whether the present refusal by a firewall began under a release that only warned about it.
@@ -70,8 +70,11 @@ fn predates_upgrade(past: &[Transition]) -> bool {
         .filter(|transition| !matches!(transition.verdict, Verdict::Unknown | Verdict::Maintenance))
         .take_while(is_firewall)
         .any(|transition| {
-            let explanations = Explanations::read(&transition.evidence);
-            explanations.is_total_challenge.is_none()
+            transition
+                .evidence
+                .explanations
+                .is_total_challenge
+                .is_none()
         })
 }
 
@@ -126,7 +129,7 @@ fn is_return(unserved: &[Transition], is_new: bool) -> bool {
         } else if is_usual {
             // A gateway in front of a dead server alternates between 429 and 502.
             has_returned = transition.verdict != Verdict::RateLimited
-                || Explanations::read(&transition.evidence).is_lasting_limit;
+                || transition.evidence.explanations.is_lasting_limit;
             is_down = !has_returned;
             usual = Some(transition);
         }

@@ -12,7 +12,7 @@ use std::ops::Range;
 use assessment::{Assessment, Cause, Closure};
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use verdict::{AccessHistory, Explanations, Ms, Transition, is_past_outage};
+use verdict::{AccessHistory, Ms, Transition, is_past_outage};
 
 use crate::{Service, Share};
 pub use days::{Day, DayNumber};
@@ -267,9 +267,7 @@ impl Log {
 }
 
 fn disproves_outage(transition: &Transition) -> bool {
-    !Explanations::read(&transition.evidence)
-        .reached_by
-        .is_empty()
+    !transition.evidence.explanations.reached_by.is_empty()
 }
 
 /// Returns whether a state begins with its first evidence, which can lie in the time of the previous one.

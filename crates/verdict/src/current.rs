@@ -5,7 +5,6 @@ use model::verdict::{Flag, Verdict};
 
 use crate::labels::{RuleId, Scope, VerdictCause};
 use crate::stand_ins::Steps;
-use crate::transition::explanation_list::remove_private;
 use crate::types::PROTOCOL;
 use crate::{Evidence, Ms, Transition};
 
@@ -74,7 +73,7 @@ impl CurrentVerdict {
         } else {
             change.evidence.clone()
         };
-        remove_private(&mut evidence);
+        evidence.explanations.remove_private();
 
         Self {
             verdict: change.verdict,

@@ -128,7 +128,7 @@ pub use stages::witnesses::singled_out::singled_out_after;
 pub use transition::address_split::AddressSplit;
 pub use transition::episode_times::{EpisodeAges, Recovery, recorded_first_failure};
 pub use transition::explanation::{Weakness, sentence_without_error};
-pub use transition::explanation_list::{Explanations, add_ages, remove_private, take_ages};
+pub use transition::explanation_list::Explanations;
 pub use transition::lateness::{is_past_outage, past_outage};
 pub use transition::{Evidence, Group, Transition};
 pub use witness::fault_place::{Area, Sides, Site, current_place, transition_place};

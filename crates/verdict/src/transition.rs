@@ -16,6 +16,7 @@ pub(crate) mod lateness;
 pub(crate) mod share;
 
 pub use explanation::{sentence, sentence_with_share};
+use explanation_list::Explanations;
 pub use share::Share;
 
 /// A change of a monitor's verdict or scope.
@@ -95,7 +96,8 @@ pub struct Evidence {
     /// - `monitor:edited`: the failures ended with an edit of the monitor.
     /// - `limit:lasting`: a rate limit after an outage has lasted without a failure.
     /// - A sentence: what was measured about a slowdown, a lossy path or a rollout.
-    pub explanations: Vec<String>,
+    #[schemars(with = "Vec<String>")]
+    pub explanations: Explanations,
     /// How long a vote is valid, in milliseconds.
     pub ttl_ms: Ms,
     /// Median time between failures of a flapping target, in milliseconds.

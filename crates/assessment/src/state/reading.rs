@@ -3,8 +3,7 @@
 use model::verdict::{Flag, Verdict};
 use model::{Class, Reason, login};
 use verdict::{
-    Explanations, Finding, Harm, Recovery, RuleId, Transition, VerdictCause, Weakness,
-    is_path_finding,
+    Finding, Harm, Recovery, RuleId, Transition, VerdictCause, Weakness, is_path_finding,
 };
 
 use super::{Assessment, Cause, Part, Place, RENEWAL_LIMITED, address_symptom};
@@ -50,8 +49,11 @@ impl Assessment {
         }
         assessment.place.agents = evidence.failing.len();
 
-        let explanations = Explanations::read(evidence);
-        assessment.place.addresses = explanations.addresses;
+        let explanations = &evidence.explanations;
+        assessment
+            .place
+            .addresses
+            .clone_from(&explanations.addresses);
         if let Some(split) = &assessment.place.addresses {
             assessment.place.edges = split.failing.iter().map(ToString::to_string).collect();
         } else if transition.verdict == Verdict::Outage {

@@ -130,7 +130,7 @@ fn witnesses(
         failing: evidence.failing.into_iter().map(failing_agent).collect(),
         ok: evidence.ok,
         abstaining: convert::abstentions(evidence.abstaining),
-        explanations: evidence.explanations,
+        explanations: evidence.explanations.into(),
     }
 }
 

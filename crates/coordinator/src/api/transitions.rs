@@ -5,9 +5,7 @@ use api_types::status::TraceComparison;
 use api_types::transitions::{Evidence, EvidenceGroup, FailingVote, Transition, TransitionList};
 use axum::Json;
 use axum::extract::State;
-use serde_json::{Value, json};
 use store::Store as _;
-use verdict::remove_private;
 
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
@@ -65,7 +63,7 @@ fn transition(seq: u64, row: Row, trace: Option<TraceComparison>) -> Transition 
 }
 
 fn evidence(mut evidence: verdict::Evidence) -> Evidence {
-    remove_private(&mut evidence);
+    evidence.explanations.remove_private();
 
     let failing = evidence.failing.into_iter().map(|vote| FailingVote {
         agent: vote.agent,
@@ -90,7 +88,7 @@ fn evidence(mut evidence: verdict::Evidence) -> Evidence {
         ok: evidence.ok,
         abstaining: convert::abstentions(evidence.abstaining),
         span_ms: evidence.span_ms,
-        explanations: evidence.explanations,
+        explanations: evidence.explanations.into(),
         ttl_ms: evidence.ttl_ms,
         rhythm_ms: evidence.rhythm_ms,
         group: evidence.group.map(|group| EvidenceGroup {

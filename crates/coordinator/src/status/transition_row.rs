@@ -4,7 +4,7 @@ use model::MonitorId;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Store as _, StoreError};
-use verdict::{EpisodeAges, Evidence, Transition, add_ages, take_ages};
+use verdict::{EpisodeAges, Evidence, Transition};
 
 use crate::base::clock::unix_ms;
 use crate::base::token_hash;
@@ -41,7 +41,7 @@ impl Row {
         let mut change = transition.clone();
         Self {
             version: 1,
-            episode: take_ages(&mut change.evidence),
+            episode: change.evidence.explanations.ages.take(),
             change,
             place: place.map(str::to_owned),
             url_fingerprint: None,
@@ -61,7 +61,7 @@ impl Row {
         });
 
         let mut row: Self = row.ok()?;
-        add_ages(&mut row.change.evidence, row.episode.take());
+        row.change.evidence.explanations.ages = row.episode.take();
         Some(row)
     }
 }

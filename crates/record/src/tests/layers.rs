@@ -101,7 +101,7 @@ fn recovery(minute: Ms, verdict: Verdict, reason: &str, ages: &[(&str, Ms)]) -> 
     let ages = ages.iter().map(|(name, age)| (*name, age * MINUTE));
     let ages = serde_json::from_value(serde_json::Value::from_iter(ages)).unwrap();
     let mut change = transition(at(minute), verdict, reason);
-    verdict::add_ages(&mut change.evidence, Some(ages));
+    change.evidence.explanations.ages = Some(ages);
     change
 }
 

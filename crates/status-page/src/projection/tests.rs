@@ -442,7 +442,7 @@ fn late_successes_make_the_latest_outage_a_partial_one() {
         assert_eq!(world.minutes().1, 5);
 
         let mut correction = transition(world.now, Up, "");
-        correction.evidence.explanations = vec!["reached_by:eu-a".to_owned()];
+        correction.evidence.explanations.reached_by = vec!["eu-a".to_owned()];
         world.log("a").handle_transition(&correction);
 
         let today = world.today();

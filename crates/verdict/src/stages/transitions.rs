@@ -116,7 +116,7 @@ impl Transitions {
             .or_else(|| share.and_then(|_| first_scattered_failure(view, proposal)))
             .or_else(|| slow::first_slow_probe(view, proposal, tally));
         let recovery = memory.streaks.recovery(view, &change);
-        let explanations = Explanations {
+        change.evidence.explanations = Explanations {
             ages: EpisodeAges::new(first_failure, recovery, now),
             is_lasting_limit: memory.lasting_limit.has_lasted(view, change.verdict),
             is_total_challenge: memory.browser_challenges.is_total(view, proposal, tally),
@@ -124,9 +124,8 @@ impl Transitions {
             follows_edit: memory.episode.follows_edit(&change),
             share,
             addresses: address::split(view, proposal),
-            ..Explanations::read(&change.evidence)
+            ..change.evidence.explanations.clone()
         };
-        explanations.write(&mut change.evidence);
         Some(change)
     }
 
@@ -314,10 +313,10 @@ fn has_same_meaning(view: &View, proposal: &Proposal, tally: &Tally, memory: &Me
     if proposal.is_about_paths() || view.current.is_about_paths() {
         return new == old && view.current.evidence.is_by(proposal.rule);
     } else if new == Some(VerdictCause::MixedRollout) {
-        let known = Explanations::read(&view.current.evidence).measurement;
+        let known = view.current.evidence.explanations.measurement.as_ref();
         return new == old
             && measurement(view, proposal, tally, memory)
-                .is_none_or(|behind| Some(behind) == known);
+                .is_none_or(|behind| Some(&behind) == known);
     } else if proposal.verdict == Verdict::RateLimited {
         return view.current.evidence.is_by(proposal.rule);
     } else if proposal.verdict == Verdict::AuthWalled {

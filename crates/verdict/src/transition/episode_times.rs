@@ -6,7 +6,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::Transition;
-use super::explanation_list::Explanations;
 use crate::Ms;
 
 /// The times that a transition records, in milliseconds before its `at`. They stay valid when the
@@ -39,7 +38,7 @@ impl Recovery {
     /// Returns the recovery that a transition records.
     #[must_use]
     pub fn of(transition: &Transition) -> Option<Self> {
-        let ages = Explanations::read(&transition.evidence).ages?;
+        let ages = transition.evidence.explanations.ages?;
         let time = |age| transition.at.saturating_sub(age);
         let at = time(ages.recovered?);
 
@@ -55,7 +54,7 @@ impl Recovery {
 /// Returns the first failed probe of a transition's fault, if its votes may not reach back to that.
 #[must_use]
 pub fn recorded_first_failure(transition: &Transition) -> Option<Ms> {
-    let ages = Explanations::read(&transition.evidence).ages?;
+    let ages = transition.evidence.explanations.ages?;
     Some(transition.at.saturating_sub(ages.first_failure?))
 }
 

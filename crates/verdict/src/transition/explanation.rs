@@ -6,7 +6,6 @@ use model::monitor::OutageRule;
 use model::verdict::{Flag, Verdict};
 use model::{failure, hosted, phrase_of_code};
 
-use super::explanation_list::Explanations;
 use super::{Evidence, Group, Said, Share};
 use crate::current::CurrentVerdict;
 use crate::labels::{RuleId, Scope, VerdictCause};
@@ -88,7 +87,7 @@ fn explain_verdict(current: &CurrentVerdict, error: &str) -> String {
         .map_or_else(String::new, |tool| format!(" on calls to `{tool}`"));
     match current.verdict {
         Verdict::Up if current.cause() == Some(VerdictCause::NewBaseline) => {
-            let figures = Explanations::read(evidence).measurement;
+            let figures = evidence.explanations.measurement.as_ref();
             let figures = figures
                 .map(|sentence| format!(". {sentence}"))
                 .unwrap_or_default();
@@ -96,9 +95,11 @@ fn explain_verdict(current: &CurrentVerdict, error: &str) -> String {
                 "No recovery was seen. The present timing has become the usual one, or is no longer measured{figures}"
             )
         }
-        Verdict::Degraded if current.is_about_paths() => {
-            Explanations::read(evidence).measurement.unwrap_or_default()
-        }
+        Verdict::Degraded if current.is_about_paths() => evidence
+            .explanations
+            .measurement
+            .clone()
+            .unwrap_or_default(),
         Verdict::Up if evidence.independent_ok == 0 => {
             "The target was up until recently, but no agent has a current success. \
              The next probes will decide"
@@ -185,8 +186,7 @@ fn explain_partial_failure(current: &CurrentVerdict, error: &str) -> String {
     let cause = if scope.is_empty() {
         "No small set of regions or providers explains this".to_owned()
     } else {
-        let place = Explanations::read(evidence).place;
-        let place = place.as_deref().unwrap_or(scope);
+        let place = evidence.explanations.place.as_deref().unwrap_or(scope);
         format!("Likely cause: {}", place.replace(':', " "))
     };
     let rule = if evidence.independent_failing >= evidence.quorum && evidence.independent_ok > 0 {
@@ -202,8 +202,10 @@ fn explain_partial_failure(current: &CurrentVerdict, error: &str) -> String {
 
 fn explain_degraded(current: &CurrentVerdict, error: &str) -> String {
     let evidence = &current.evidence;
-    let findings = Explanations::read(evidence)
+    let findings = evidence
+        .explanations
         .measurement
+        .as_ref()
         .map(|sentence| format!(". {sentence}"))
         .unwrap_or_default();
     match current.cause() {

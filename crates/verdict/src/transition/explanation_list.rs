@@ -1,12 +1,12 @@
-//! The only reader and writer of [`Evidence::explanations`].
-//!
-//! The released evidence cannot gain fields, so that list of strings stores every fact that was added later.
+//! The facts behind a verdict, and their form in JSON, which is a list of strings.
 
 use std::net::IpAddr;
 
+use serde::{Deserialize, Serialize};
+
+use super::Share;
 use super::address_split::AddressSplit;
 use super::episode_times::EpisodeAges;
-use super::{Evidence, Share};
 
 const CHALLENGE: &str = "challenge";
 const EDITED: &str = "monitor:edited";
@@ -19,8 +19,9 @@ const NOT_TOTAL: &str = "not_total";
 const FAILS_AT: &str = "fails_at";
 const WORKS_AT: &str = "works_at";
 
-/// The entries of [`Evidence::explanations`], in the order in which they are stored.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// The facts behind a verdict, in the order in which they are stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<String>", into = "Vec<String>")]
 pub struct Explanations {
     /// Whether a rate limit after an outage has lasted without a failure.
     pub is_lasting_limit: bool,
@@ -49,13 +50,20 @@ pub struct Explanations {
 }
 
 impl Explanations {
+    /// Removes the share and the times, which are not for users and soon out of date.
+    pub const fn remove_private(&mut self) {
+        self.share = None;
+        self.ages = None;
+    }
+}
+
+impl From<Vec<String>> for Explanations {
     /// Parses the entries. It skips those of a kind that only a later release knows.
-    #[must_use]
-    pub fn read(evidence: &Evidence) -> Self {
+    fn from(entries: Vec<String>) -> Self {
         let mut read = Self::default();
         let (mut failing, mut working) = (Vec::new(), Vec::new());
 
-        for entry in &evidence.explanations {
+        for entry in &entries {
             let text = || Some(entry.clone());
             match kind_and_value(entry) {
                 _ if entry == EDITED => read.follows_edit = true,
@@ -84,53 +92,40 @@ impl Explanations {
         }
         read
     }
+}
 
-    /// Replaces the entries. Earlier releases find `place` and `measurement` by their positions.
-    pub(crate) fn write(self, evidence: &mut Evidence) {
-        let mut entries = Vec::new();
-        entries.extend(self.is_lasting_limit.then(|| LASTING_LIMIT.to_owned()));
-        if let Some(is_total) = self.is_total_challenge {
+impl From<Explanations> for Vec<String> {
+    /// Lists the entries. A reader tells `place` from `scope` by its position.
+    fn from(facts: Explanations) -> Self {
+        let mut entries = Self::new();
+        entries.extend(facts.is_lasting_limit.then(|| LASTING_LIMIT.to_owned()));
+        if let Some(is_total) = facts.is_total_challenge {
             entries.push(entry(CHALLENGE, if is_total { TOTAL } else { NOT_TOTAL }));
         }
-        entries.extend(self.reached_by.iter().map(|agent| entry(REACHED_BY, agent)));
-        entries.extend(self.follows_edit.then(|| EDITED.to_owned()));
+        entries.extend(
+            facts
+                .reached_by
+                .iter()
+                .map(|agent| entry(REACHED_BY, agent)),
+        );
+        entries.extend(facts.follows_edit.then(|| EDITED.to_owned()));
 
-        let texts = [self.scope, self.target_part, self.measurement, self.place];
+        let texts = [
+            facts.scope,
+            facts.target_part,
+            facts.measurement,
+            facts.place,
+        ];
         entries.extend(texts.into_iter().flatten());
 
-        entries.extend(self.share.map(|share| entry(SHARE, share.code())));
-        if let Some(AddressSplit { failing, working }) = self.addresses {
+        entries.extend(facts.share.map(|share| entry(SHARE, share.code())));
+        if let Some(AddressSplit { failing, working }) = facts.addresses {
             entries.extend(failing.iter().map(|address| entry(FAILS_AT, address)));
             entries.extend(working.iter().map(|address| entry(WORKS_AT, address)));
         }
-        evidence.explanations = entries;
-        add_ages(evidence, self.ages);
+        entries.extend(facts.ages.map(|ages| entry(EPISODE, ages.code())));
+        entries
     }
-}
-
-/// Removes the share and the times, which are not for users and soon out of date.
-pub fn remove_private(evidence: &mut Evidence) {
-    remove(evidence, SHARE);
-    remove(evidence, EPISODE);
-}
-
-/// Removes the times of the episode and returns them. The store keeps them apart, because releases up
-/// to 0.8.0 could take their entry for a place or a sentence.
-pub fn take_ages(evidence: &mut Evidence) -> Option<EpisodeAges> {
-    let ages = Explanations::read(evidence).ages;
-    remove(evidence, EPISODE);
-    ages
-}
-
-/// Reverses [`take_ages`].
-pub fn add_ages(evidence: &mut Evidence, ages: Option<EpisodeAges>) {
-    let added = ages.map(|ages| entry(EPISODE, ages.code()));
-    evidence.explanations.extend(added);
-}
-
-fn remove(evidence: &mut Evidence, removed: &str) {
-    let is_removed = |entry: &str| kind_and_value(entry).is_some_and(|(kind, _)| kind == removed);
-    evidence.explanations.retain(|entry| !is_removed(entry));
 }
 
 fn entry(kind: &str, value: impl std::fmt::Display) -> String {
@@ -147,16 +142,13 @@ fn kind_and_value(entry: &str) -> Option<(&str, &str)> {
 mod tests {
     use super::*;
 
-    fn evidence(entries: &[&str]) -> Evidence {
-        Evidence {
-            explanations: Vec::from_iter(entries.iter().map(ToString::to_string)),
-            ..Evidence::default()
-        }
+    fn entries(texts: &[&str]) -> Vec<String> {
+        Vec::from_iter(texts.iter().map(ToString::to_string))
     }
 
     #[test]
     fn entries_of_release_0_8_keep_their_meaning_and_order() {
-        let stored = evidence(&[
+        let stored = entries(&[
             "reached_by:us-1",
             "reached_by:us-2",
             "monitor:edited",
@@ -169,23 +161,21 @@ mod tests {
             "works_at:192.0.2.2",
         ]);
 
-        let read = Explanations::read(&stored);
+        let read = Explanations::from(stored.clone());
         assert_eq!(read.reached_by, ["us-1", "us-2"]);
         assert!(read.follows_edit && !read.is_lasting_limit);
         assert_eq!(read.scope.as_deref(), Some("region:eu or provider:a"));
         assert_eq!(read.target_part.as_deref(), Some("edge:FRA + edge:AMS"));
-        assert_eq!(read.measurement.as_ref(), stored.explanations.get(5));
+        assert_eq!(read.measurement.as_ref(), stored.get(5));
         assert_eq!(read.place.as_deref(), Some("agent:eu-1"));
         assert_eq!(read.share.unwrap().http_status, Some(503));
 
-        let mut written = Evidence::default();
-        read.write(&mut written);
-        assert_eq!(written, stored);
+        assert_eq!(Vec::from(read), stored);
     }
 
     #[test]
     fn an_entry_of_a_later_release_is_neither_a_place_nor_a_sentence() {
-        let read = Explanations::read(&evidence(&["new_kind:value"]));
+        let read = Explanations::from(entries(&["new_kind:value"]));
         assert_eq!(read, Explanations::default());
     }
 }

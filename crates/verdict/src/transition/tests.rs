@@ -336,7 +336,7 @@ fn error_from_the_server_is_not_blamed_on_missing_canaries() {
 fn late_successes_do_not_become_the_likely_cause() {
     let mut regional = example(Verdict::Regional, "region:eu", "tls_timeout", &EU);
     let entries = ["reached_by:us-a", "reached_by:us-b", "region:eu"];
-    regional.evidence.explanations = Vec::from(entries.map(str::to_owned));
+    regional.evidence.explanations = Vec::from(entries.map(str::to_owned)).into();
 
     let why = sentence(&regional);
     assert!(why.contains("Likely cause: region eu."), "{why}");

@@ -1,7 +1,5 @@
 //! When the warning about a slow server starts, and how it ends.
 
-use verdict::add_ages;
-
 use super::*;
 
 /// Returns a world whose verdict has just turned slow, this long after the first slow probe.
@@ -10,10 +8,7 @@ fn slow_for(age: Ms) -> World {
     world.wait(age);
 
     let mut evidence = Evidence::default();
-    add_ages(
-        &mut evidence,
-        from_value(json!({ "first_failure": age })).unwrap(),
-    );
+    evidence.explanations.ages = from_value(json!({ "first_failure": age })).unwrap();
     world.judge_by(evidence, Verdict::Degraded, "latency", None);
     world
 }

@@ -3,7 +3,7 @@
 use api_types::ToolLatency;
 use model::verdict::Verdict;
 use verdict::transition::sentence;
-use verdict::{Explanations, VerdictCause, is_path_finding};
+use verdict::{VerdictCause, is_path_finding};
 
 use super::MonitorDetail;
 
@@ -24,8 +24,8 @@ impl MonitorDetail {
             return why;
         };
 
-        match Explanations::read(&self.verdict.evidence).measurement {
-            Some(figures) => why.replacen(&figures, &format!("{tools}. {figures}"), 1),
+        match &self.verdict.evidence.explanations.measurement {
+            Some(figures) => why.replacen(figures, &format!("{tools}. {figures}"), 1),
             None => format!("{why}. {tools}"),
         }
     }

@@ -1,7 +1,6 @@
 //! Tests of rate limiting and back-off.
 
 use super::*;
-use crate::Explanations;
 
 /// Returns a plan in which the `affected` agents are rate-limited at 60 s and then skip their slots
 /// for `pause`. The other agents see `others` during that time.
@@ -237,7 +236,7 @@ fn lasting_limit_at(wait: Ms, fails_again: fn(Ms) -> bool) -> Option<Ms> {
     world.run(1500 * SECOND);
 
     let mut log = world.log.iter();
-    let lasting = log.find(|change| Explanations::read(&change.evidence).is_lasting_limit);
+    let lasting = log.find(|change| change.evidence.explanations.is_lasting_limit);
     lasting.map(|change| change.at / SECOND)
 }
 

@@ -1,7 +1,7 @@
 //! The agents upload a backlog, because the coordinator could not be reached from 60 s on.
 
 use super::*;
-use crate::{Explanations, is_past_outage};
+use crate::is_past_outage;
 
 /// Returns a world in which each agent has uploaded its backlog at its time in `returns`, and the
 /// transitions since the loss of contact.
@@ -115,7 +115,7 @@ fn late_successes_disprove_an_outage_once_even_after_a_restart() {
         let agents = world
             .log
             .iter()
-            .flat_map(|change| Explanations::read(&change.evidence).reached_by);
+            .flat_map(|change| change.evidence.explanations.reached_by.clone());
         assert_eq!(Vec::from_iter(agents), ["agent-0"], "{:#?}", world.log);
     }
 }

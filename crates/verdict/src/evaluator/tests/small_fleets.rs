@@ -2,7 +2,6 @@
 
 use super::long_running::{THREE, TWO, with_panel};
 use super::*;
-use crate::Explanations;
 
 const MINUTE: Ms = 60 * SECOND;
 const ONE: &[(&str, &str)] = &[("eu", "a")];
@@ -373,7 +372,7 @@ fn an_edit_at_the_start_of_maintenance_is_not_a_recovery() {
         let is_closed = world
             .log
             .iter()
-            .any(|it| Explanations::read(&it.evidence).follows_edit);
+            .any(|it| it.evidence.explanations.follows_edit);
         assert_eq!(is_closed, follows_edit, "{:#?}", world.log);
     }
 }

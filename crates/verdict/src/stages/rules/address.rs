@@ -10,7 +10,6 @@ use crate::labels::{RuleId, Scope, VerdictCause};
 use crate::stages::evidence::{AddressResults, report_period};
 use crate::stages::view::{Tally, View};
 use crate::transition::address_split::AddressSplit;
-use crate::transition::explanation_list::Explanations;
 use crate::types::PROTOCOL;
 
 /// How long after the first failed probe began a regional fault waits for address checks.
@@ -219,7 +218,11 @@ pub(crate) fn has_spread(view: &View) -> bool {
         .filter(|entry| entry.trouble.is_some());
 
     view.current.verdict == Verdict::Outage
-        && Explanations::read(&view.current.evidence)
+        && view
+            .current
+            .evidence
+            .explanations
             .addresses
+            .as_ref()
             .is_some_and(|split| failing.any(|entry| split.working.contains(&entry.address)))
 }

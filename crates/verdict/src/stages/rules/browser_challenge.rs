@@ -9,7 +9,6 @@ use crate::Seen;
 use crate::agent_set::AgentSet;
 use crate::labels::VerdictCause;
 use crate::stages::view::{Tally, View, tally_without};
-use crate::transition::explanation_list::Explanations;
 
 /// One agent cannot tell a challenge for everybody from one for its own address.
 const MIN_INDEPENDENT: u32 = 2;
@@ -50,6 +49,6 @@ impl BrowserChallenges {
     /// Returns whether the challenge has reached every agent since the latest transition.
     pub(crate) fn has_spread(&self, view: &View, proposal: &Proposal, tally: &Tally) -> bool {
         self.is_total(view, proposal, tally) == Some(true)
-            && Explanations::read(&view.current.evidence).is_total_challenge != Some(true)
+            && view.current.evidence.explanations.is_total_challenge != Some(true)
     }
 }

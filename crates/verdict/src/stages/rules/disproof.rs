@@ -8,7 +8,6 @@ use model::verdict::Verdict;
 use super::majority::is_most;
 use super::singled_out::MIN_OVERLAP;
 use crate::excuse::Canaries;
-use crate::transition::explanation_list::Explanations;
 use crate::transition::lateness::{is_late, is_past_outage};
 use crate::{Evidence, Ms, Seen, Transition};
 
@@ -110,7 +109,7 @@ impl Disproof {
         }
 
         // Readers apply a disproof to the latest outage that they know.
-        let is_disproved = !Explanations::read(evidence).reached_by.is_empty();
+        let is_disproved = !evidence.explanations.reached_by.is_empty();
         let is_over = is_disproved || is_past_outage(change);
         self.0.take_if(|outage| is_over || outage.absent.is_empty());
     }

@@ -5,7 +5,6 @@ use model::{Outcome, Reason};
 
 use crate::current::implies_success;
 use crate::stages::view::View;
-use crate::transition::explanation_list::Explanations;
 use crate::types::MAX_PAUSE;
 use crate::{Ms, Seen, Transition};
 
@@ -104,7 +103,6 @@ impl LastingLimit {
 
     /// Returns whether a verdict needs a transition, because its limit has now lasted.
     pub(crate) fn is_due(&self, view: &View, verdict: Verdict) -> bool {
-        self.has_lasted(view, verdict)
-            && !Explanations::read(&view.current.evidence).is_lasting_limit
+        self.has_lasted(view, verdict) && !view.current.evidence.explanations.is_lasting_limit
     }
 }

@@ -89,11 +89,10 @@ pub(crate) fn evidence_now(view: &View, memory: &Memory) -> Evidence {
             stored.ok = present.ok;
             stored.independent_ok = present.independent_ok;
         }
-        if view.current.is_about_slow_target() {
-            let mut explanations = Explanations::read(&stored);
-            explanations.measurement =
-                slow::describe(view, tally(view).slow).or(explanations.measurement);
-            explanations.write(&mut stored);
+        if view.current.is_about_slow_target()
+            && let Some(figures) = slow::describe(view, tally(view).slow)
+        {
+            stored.explanations.measurement = Some(figures);
         }
         stored.independent = present.independent;
         stored.independent_eligible = present.independent_eligible;
@@ -227,7 +226,7 @@ fn add_explanations(
     if is_partial(proposal.verdict) && is_too_wide(view, &covers, reach) {
         explanations.place = Sides::of(evidence, view.panel).label();
     }
-    explanations.write(evidence);
+    evidence.explanations = explanations;
 }
 
 pub(crate) fn evidence(

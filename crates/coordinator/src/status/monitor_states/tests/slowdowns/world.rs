@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::SlowRegion;
 use serde_json::{Value, json};
-use verdict::{Explanations, Transition};
+use verdict::Transition;
 
 use super::super::*;
 use super::cases::{Case, Delays, EVENT_DURATION, Event, GATE_DURATION, MINUTE};
@@ -261,7 +261,10 @@ impl World {
             second: self.second,
             slow_regions: self.states.slow_regions("docs", self.now()).unwrap(),
             degraded_regions: degraded.map(|region| region.name).collect(),
-            sentence: Explanations::read(&view.verdict.evidence)
+            sentence: view
+                .verdict
+                .evidence
+                .explanations
                 .measurement
                 .unwrap_or_default(),
             is_recovering: summary.signals.is_recovering,
