@@ -38,7 +38,7 @@ pub enum OpenError {
         advised: u32,
     },
     /// The file contains neither 32 bytes nor 64 hexadecimal digits.
-    #[error("{}: invalid key file: expected {KEY_LEN} bytes or their hexadecimal form, but its length is {len}; restore it from a backup, or delete it together with the data that it encrypts", path.display())]
+    #[error("{}: invalid key file: expected {KEY_LEN} bytes or their hexadecimal form, but its length is {len}; if it is text, save it as UTF-8; otherwise restore it from a backup, or delete it together with the data that it encrypts", path.display())]
     Length {
         /// The key file.
         path: PathBuf,
@@ -324,6 +324,14 @@ mod tests {
             error.contains("expected 32 bytes or their hexadecimal form, but its length is 5"),
             "{error}"
         );
+        let utf16 = "0f"
+            .repeat(KEY_LEN)
+            .bytes()
+            .flat_map(|byte| [byte, 0])
+            .collect::<Vec<u8>>();
+        std::fs::write(&path, utf16).unwrap();
+        let error = Key::open(&path).unwrap_err().to_string();
+        assert!(error.contains("save it as UTF-8"), "{error}");
         let nowhere = folder.path().join("no/such/folder.key");
         assert!(Key::open_or_create(&nowhere).is_err());
     }

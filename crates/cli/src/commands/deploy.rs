@@ -299,26 +299,36 @@ async fn show(args: ShowArgs) -> Result<(), Error> {
     let shown = format!(
         "{heading}{}{}\n{}",
         crate::table::columns(&fields),
-        overview(&gates),
+        overview(gates.as_deref().unwrap_or_default()),
         table(&rows)
     );
     let mut document: Value = response.parse()?;
-    document["decision"] = json!((!gates.is_empty()).then(|| overall(&gates)));
-    document["gates"] = json!(gates);
+    if let Some(gates) = gates {
+        document["decision"] = json!((!gates.is_empty()).then(|| overall(&gates)));
+        document["gates"] = json!(gates);
+    }
     Ok(args.output.print(&document, &shown)?)
 }
 
-/// Returns all gates of a deploy with the worst first.
-async fn gates_of(api: &Options, deploy: u64) -> Result<Vec<Gate>, Error> {
+/// Returns all gates of a deploy with the worst first. A coordinator of 0.10.0 cannot list them.
+async fn gates_of(api: &Options, deploy: u64) -> Result<Option<Vec<Gate>>, Error> {
     let mut gates = Vec::new();
     let mut after = String::new();
     loop {
         let request = Request::get(&format!("/api/v1/gates?deploy={deploy}{after}"));
-        let page: GateList = api.call(&request).await?;
+        let page: GateList = match api.call(&request).await {
+            Err(Error::Refused { status, .. }) if status.as_u16() == 400 => {
+                style::eprint(
+                    "this coordinator cannot list a deploy's gates; use `parallax gate list`\n",
+                );
+                return Ok(None);
+            }
+            page => page?,
+        };
         gates.extend(page.gates);
         match page.next_after {
             Some(id) => after = format!("&after={id}"),
-            None => return Ok(worst_first(&gates)),
+            None => return Ok(Some(worst_first(&gates))),
         }
     }
 }

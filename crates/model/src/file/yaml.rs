@@ -61,10 +61,11 @@ pub(super) fn read(text: &str, root: Seed<'_>, limits: &Limits) -> Result<Node, 
     let text = &*with_standard_tags(text);
     let mut node = deserialize(text, root, limits)?;
     // The library gives either the value of a scalar or its spelling, so the spellings need a
-    // second pass. That pass fails at a scalar with a tag such as `!!int`. The spellings after it
-    // stay unknown, and `Node::written` does not guess them.
+    // second pass. That pass would fail at a scalar with a tag such as `!!int`.
     if has_literal(&node) {
-        let _ = deserialize(text, Spelling(&mut node), limits);
+        let is_type = |tag: &str| ["!!bool", "!!float", "!!int"].contains(&tag);
+        let untagged = replace_tags(text, |tag| is_type(tag).then(String::new));
+        let _ = deserialize(&untagged, Spelling(&mut node), limits);
     }
     Ok(node)
 }
@@ -72,21 +73,28 @@ pub(super) fn read(text: &str, root: Seed<'_>, limits: &Limits) -> Result<Node, 
 /// Respells tags such as `!binary`, which Ruby writes for `!!binary`. The library would ignore them,
 /// and so read another value.
 fn with_standard_tags(text: &str) -> Cow<'_, str> {
+    replace_tags(text, |tag| {
+        SHORT_TAGS.contains(&tag).then(|| format!("!{tag}"))
+    })
+}
+
+fn replace_tags(text: &str, replacement: impl Fn(&str) -> Option<String>) -> Cow<'_, str> {
     if !text.contains('!') {
         return text.into();
     }
-    let mut respelled = String::new();
+    let mut replaced = String::new();
     let mut copied = 0;
     for token in Scanner::new(StrInput::new(text)).map_while(Result::ok) {
         if let (span, TokenType::Tag { .. }) = token.into_parts()
             && let Some(tag) = span.byte_range()
-            && SHORT_TAGS.contains(&&text[tag.clone()])
+            && let Some(new) = replacement(&text[tag.clone()])
         {
-            respelled += &text[copied..=tag.start];
-            copied = tag.start;
+            replaced += &text[copied..tag.start];
+            replaced += &new;
+            copied = tag.end;
         }
     }
-    (respelled + &text[copied..]).into()
+    (replaced + &text[copied..]).into()
 }
 
 fn deserialize<T, S>(text: &str, seed: S, limits: &Limits) -> Result<T, ParseError>
@@ -203,7 +211,8 @@ impl<'de> DeserializeSeed<'de> for Spelling<'_> {
             }
             Node::Number(number, written) => {
                 let text = String::deserialize(input)?;
-                if number.is_f64() && text.contains(['x', 'o', 'b']) {
+                let has_separators = text.contains('_') && !text.contains(['.', 'e', 'E']);
+                if number.is_f64() && (has_separators || text.contains(['x', 'o', 'b'])) {
                     // An integer such as `0xFFFFFFFFFFFFFFFFF` is an ID, which rounding would destroy.
                     *self.0 = Node::Text(text);
                 } else {

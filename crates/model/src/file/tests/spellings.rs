@@ -120,3 +120,18 @@ fn mistakes_that_are_hard_to_see_are_named() {
         assert!(problem.contains(expected), "{text}: {problem}");
     }
 }
+
+#[test]
+fn a_long_integer_in_an_argument_is_not_rounded_after_a_tag() {
+    for id in [
+        "0x4bf92f3577b34da6a3ce929d0e0e4736",
+        "1_000_000_000_000_000_000_000",
+    ] {
+        let call = format!("{{name: echo, arguments: {{a: !!int 2, id: {id}}}}}");
+        let text = format!("monitors: {{docs: {{url: 'https://a.example/mcp', calls: [{call}]}}}}");
+
+        let file = read(&text, Format::Yaml).unwrap();
+        let arguments = &file.monitors[0].1.calls[0].arguments;
+        assert_eq!((&arguments["a"], &arguments["id"]), (&2.into(), &id.into()));
+    }
+}
