@@ -260,7 +260,7 @@ async fn restart_restores_timers_and_applies_waiting_transitions_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn outage_that_predates_the_service_opens_an_incident() {
     let store = MemoryStore::new(1);
-    let spec = model::MonitorSpec::new("http://127.0.0.1:9/mcp".parse().unwrap());
+    let spec = model::MonitorDefinition::new("http://127.0.0.1:9/mcp".parse().unwrap());
     store
         .put_monitor(&"docs".parse().unwrap(), spec)
         .await

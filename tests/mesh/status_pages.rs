@@ -381,7 +381,7 @@ async fn page_show_warns_without_a_public_listener() {
 /// Stores a monitor that no agent probes, with a transition for each time and verdict.
 pub(crate) async fn store_monitor(store: &MemoryStore, name: &str, verdicts: &[(u64, Verdict)]) {
     let id: model::MonitorId = name.parse().unwrap();
-    let spec = model::MonitorSpec::new("http://127.0.0.1:9/mcp".parse().unwrap());
+    let spec = model::MonitorDefinition::new("http://127.0.0.1:9/mcp".parse().unwrap());
     store.put_monitor(&id, spec).await.unwrap();
     let fence = store.take_shard(id.lane()).await.unwrap();
     let mut previous = Verdict::Unknown;

@@ -2,7 +2,7 @@
 
 mod call_quota;
 
-use model::{EraPolicy, MonitorSpec, Profile};
+use model::{EraPolicy, MonitorDefinition, Profile};
 use serde_json::{Value, json};
 use support::Probe;
 use support::mesh::{Agent, Coordinator, config};
@@ -49,7 +49,7 @@ async fn requests_per_probe_estimate_matches_the_server_log() {
     for (dialect, era, profile, expected) in table {
         let server = Server::start(Options::new(dialect)).await.unwrap();
         let mut probe = Probe::of(&server.url());
-        let mut spec = MonitorSpec::new(probe.plan.url.clone());
+        let mut spec = MonitorDefinition::new(probe.plan.url.clone());
         (spec.era, spec.profile) = (era, profile);
         (probe.plan.era, probe.plan.profile) = (era, profile);
         assert_eq!(spec.requests_per_probe(), expected);

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use contract::Surface;
-use model::MonitorOptions;
+use model::ToolRules;
 use model::contract::ChangeClass;
 use serde_json::Value;
 use support::real::{fixture, installed};
@@ -52,7 +52,7 @@ fn real_upgrades_are_breaking_only_where_a_call_can_fail() {
 
     for (name, narrowed, text) in UPGRADES {
         let [old, new] = ["old", "new"].map(|age| read(&folder, &format!("{name}-{age}")));
-        let drift = contract::diff_with_findings(&old, &new, &MonitorOptions::default());
+        let drift = contract::diff_with_findings(&old, &new, &ToolRules::default());
         let summary = model::changes(&drift);
 
         let breaking = drift

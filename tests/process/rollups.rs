@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use model::{MonitorId, MonitorSpec, Outcome};
+use model::{MonitorDefinition, MonitorId, Outcome};
 use prost::Message as _;
 use rpc::{convert, v1};
 use store::{Batch, History as _, PIECE_MS, Provenance, Store as _};
@@ -33,7 +33,7 @@ fn monitor(n: u64) -> MonitorId {
 /// Stores outcomes that were received during the last few completed hours.
 async fn fill(store: &RocksStore, now_ms: u64) {
     for id in (0..MONITORS).map(monitor) {
-        let spec = MonitorSpec::new("https://127.0.0.1/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://127.0.0.1/mcp".parse().unwrap());
         store.put_monitor(&id, spec).await.unwrap();
         let fence = store.take_shard(id.lane()).await.unwrap();
         for n in 0..PROBES {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use coordinator::simulation::Member;
 use fastrand::Rng;
 use model::verdict::Verdict;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use store::{MemoryStore, Store as _};
 use tempfile::TempDir;
 
@@ -166,7 +166,7 @@ impl World {
             .build()
             .unwrap();
         let monitors = names().iter().take(monitors).map(|id| {
-            let mut spec = MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap());
+            let mut spec = MonitorDefinition::new("https://mcp.example.com/mcp".parse().unwrap());
             spec.interval = "10s".parse().unwrap();
             let put = runtime.block_on(store.put_monitor(id, spec)).unwrap();
             SimMonitor {

@@ -11,7 +11,7 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 use mcp::Plan;
 use model::monitor::LANES;
-use model::{MonitorDefinition, MonitorSpec, Profile, TargetUrl, Usage};
+use model::{MonitorDefinition, Profile, TargetUrl, Usage};
 use probe::Template;
 use prost::Message as _;
 use rpc::convert::{self, ConvertError};
@@ -198,7 +198,7 @@ pub(crate) fn read(item: &v1::ScheduleItem) -> Result<Item, ConvertError> {
         origin: url.origin(),
         hosting: model::hosting::of(&item.hosting, url),
         url: url.clone(),
-        destination: destination(definition.spec()),
+        destination: destination(&definition),
         checks_auth: item.looks_at_wall,
         is_gated: item.is_gated,
         deploy_mark: item.deploy_mark,
@@ -213,7 +213,7 @@ pub(crate) fn read(item: &v1::ScheduleItem) -> Result<Item, ConvertError> {
     })
 }
 
-fn destination(spec: &MonitorSpec) -> u64 {
+fn destination(spec: &MonitorDefinition) -> u64 {
     let host = spec.url.as_url().host_str().unwrap_or_default();
     let rules = Vec::from_iter(spec.connect_to.iter().map(ToString::to_string)).join(" ");
     let settings = format!(

@@ -95,10 +95,12 @@ impl Modules {
 impl Module {
     /// Creates a module that may be used for any target.
     fn new(definition: &MonitorDefinition) -> Result<Self, TemplateError> {
-        let spec = definition.spec();
         Ok(Self {
             template: Template::new(definition, Usage::Exporter)?,
-            cost: (spec.requests_per_probe(), spec.max_requests_per_minute),
+            cost: (
+                definition.requests_per_probe(),
+                definition.max_requests_per_minute,
+            ),
             targets: Vec::new(),
             files: Vec::new(),
         })

@@ -8,9 +8,10 @@ use api_types::member_facts::MonitorEdit;
 use api_types::rollout::Rollout;
 use assessment::{Access, Upgrade};
 use incident::{Known, MonitorInfo, Ms, Record, Signal, edit_window};
-use model::MonitorOptions;
 use model::verdict::Verdict;
 use verdict::Transition;
+
+use crate::Preferences;
 
 /// A probe that starts within this time after an edit may still use the previous settings.
 const EDIT_DELIVERY: Ms = 3000;
@@ -68,9 +69,9 @@ pub trait Facts<E> {
     fn monitor_count(&self, _agent: &str) -> Option<usize> {
         None
     }
-    /// Returns a monitor's options, which list the warnings that it ignores.
-    fn options(&self, _name: &str) -> MonitorOptions {
-        MonitorOptions::default()
+    /// Returns a monitor's preferences, which list the warnings that it ignores.
+    fn preferences(&self, _name: &str) -> Preferences {
+        Preferences::default()
     }
     /// Returns whether a monitor's tool list violates its `required_clients` or `max_tool_tokens`.
     fn rejects_tools(&self, _name: &str) -> bool {

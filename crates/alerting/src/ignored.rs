@@ -18,8 +18,8 @@ fn is_ignored<E>(facts: &impl Facts<E>, subject: &Subject, problem: Ignorable) -
     let Some(name) = subject.monitor() else {
         return false;
     };
-    let options = facts.options(name);
-    let is_listed = |kind| options.ignore_warnings.contains(&kind);
+    let preferences = facts.preferences(name);
+    let is_listed = |kind| preferences.ignore_warnings.contains(&kind);
 
     match problem {
         Ignorable::Warning(kind) => is_listed(kind),
@@ -28,7 +28,7 @@ fn is_ignored<E>(facts: &impl Facts<E>, subject: &Subject, problem: Ignorable) -
         }
         // The contract's own warning reports the tools that are not ignored.
         Ignorable::DegradedTools => {
-            (is_listed(WarningKind::ToolChanges) || !options.ignore_tools.is_empty())
+            (is_listed(WarningKind::ToolChanges) || !preferences.tools.ignore_tools.is_empty())
                 && !facts.rejects_tools(name)
         }
     }
@@ -43,7 +43,7 @@ fn reports_ignored<E>(facts: &impl Facts<E>, update: &Update) -> bool {
 /// which the earlier one would hide the other.
 fn remove_expiries<E>(facts: &impl Facts<E>, inputs: &mut Inputs) {
     for (name, expiries) in &mut inputs.expiries {
-        let ignored = facts.options(name).ignore_warnings;
+        let ignored = facts.preferences(name).ignore_warnings;
         if ignored.contains(&WarningKind::Certificate) {
             expiries.certificate = None;
         }
@@ -163,7 +163,7 @@ impl Tracker {
                 .is_some_and(Symptom::is_about_addresses)
             && subject
                 .monitor()
-                .is_some_and(|name| !facts.options(name).address_checks);
+                .is_some_and(|name| !facts.preferences(name).address_checks);
 
         self.engine.handle(update, now);
         if is_unchecked {

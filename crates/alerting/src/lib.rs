@@ -14,6 +14,7 @@ mod own_expiries;
 mod pager;
 mod past;
 mod periods;
+mod preferences;
 mod reporting;
 mod storage;
 mod store_alarm;
@@ -37,6 +38,7 @@ pub use past::{PastFacts, PastProbe, RoutedIncident};
 pub use periods::{
     MAX_LEAD_IN, Origin, apply_grade, has_led_to_outage, has_led_to_regional_fault, lead_in, period,
 };
+pub use preferences::Preferences;
 pub use storage::{DamagedLog, UnreadableRow};
 pub use store_alarm::{StoreAlarm, StoreHealth};
 pub use tracker::Tracker;

@@ -3,7 +3,7 @@
 //! A label records the name that the monitor would have had otherwise. Users can write labels, so
 //! the label counts only if the monitor's own URL gives that name.
 
-use model::{MonitorId, MonitorSpec, TargetUrl, hidden_url_fields};
+use model::{MonitorDefinition, MonitorId, TargetUrl, hidden_url_fields};
 
 use crate::names::short_name;
 
@@ -42,7 +42,7 @@ impl AliasKind {
 
     /// Returns the alias of this kind of the monitor `id`, if it has one.
     #[must_use]
-    pub fn read(self, id: &MonitorId, spec: &MonitorSpec) -> Option<MonitorId> {
+    pub fn read(self, id: &MonitorId, spec: &MonitorDefinition) -> Option<MonitorId> {
         let alias: MonitorId = spec.labels.get(self.label())?.parse().ok()?;
         let is_given_by_url = match self {
             Self::Hashed => {
@@ -56,7 +56,7 @@ impl AliasKind {
     }
 
     /// Records `alias` in a monitor's labels.
-    pub fn write(self, spec: &mut MonitorSpec, alias: &MonitorId) {
+    pub fn write(self, spec: &mut MonitorDefinition, alias: &MonitorId) {
         spec.labels
             .insert(self.label().to_owned(), alias.to_string());
     }
@@ -93,7 +93,7 @@ mod tests {
         ] {
             let alias = alias.parse().unwrap();
             let kind = AliasKind::of(&alias);
-            let mut spec = MonitorSpec::new(url.parse().unwrap());
+            let mut spec = MonitorDefinition::new(url.parse().unwrap());
             kind.write(&mut spec, &alias);
 
             let found = kind.read(&id.parse().unwrap(), &spec);

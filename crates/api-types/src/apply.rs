@@ -1,7 +1,7 @@
 //! Batches of changes to monitors, for `POST /api/v1/apply`.
 
 use model::monitor::FieldChange;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -45,7 +45,7 @@ pub struct ApplyItem {
     pub name: MonitorId,
     /// The complete spec. A secret with the value `(hidden)` keeps its stored value, unless the
     /// spec changes where the secret is sent.
-    #[schemars(with = "MonitorSpec")]
+    #[schemars(with = "MonitorDefinition")]
     pub spec: Map<String, Value>,
     /// The generation that the monitor must have, or 0 if it must not exist. Default: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]

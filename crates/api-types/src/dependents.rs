@@ -19,10 +19,7 @@ impl Dependents {
     #[must_use]
     pub fn warnings(&self, monitor: &Monitor) -> Vec<String> {
         let (id, mut all) = (&monitor.id, Vec::new());
-        let labels = monitor
-            .definition()
-            .map(|it| it.labels.clone())
-            .unwrap_or_default();
+        let labels = monitor.definition().map(|it| it.labels).unwrap_or_default();
         for page in self.pages.iter().flat_map(|it| &it.status_pages) {
             for part in page
                 .spec

@@ -120,7 +120,7 @@ pub use past_status::{
     AlertReason, PastAlert, PastFailure, PastIncident, PastRegion, PastStatus, PastVerdict,
 };
 pub use phases::{ByPhase, PhasePercentiles, REGION_PHASES, RegionPhases};
-pub use probe_depth::{makes_calls, only_checks};
+pub use probe_depth::only_checks;
 pub use problem::{FieldError, Problem};
 pub use reviews::ReviewedContract;
 pub use server_login::{

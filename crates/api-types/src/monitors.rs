@@ -1,10 +1,10 @@
 //! Monitors and the load that they put on their targets.
 //!
-//! The body of `PUT /api/v1/monitors/{id}` is a [`MonitorSpec`]. Serializing that type redacts its
+//! The body of `PUT /api/v1/monitors/{id}` is a [`MonitorDefinition`]. Serializing that type redacts its
 //! secrets, so a client that sends secrets must add them to the JSON itself.
 
 use model::monitor::{Grant, Timeout};
-use model::{MonitorDefinition, MonitorId, MonitorSpec, Period};
+use model::{MonitorDefinition, MonitorId, Period};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -29,7 +29,7 @@ pub struct Monitor {
     /// Version of the spec. It increases whenever the meaning of the spec changes.
     pub generation: u64,
     /// Configuration of the monitor, with secrets redacted.
-    pub spec: Lenient<MonitorSpec>,
+    pub spec: Lenient<MonitorDefinition>,
     /// The timeouts that are not set. `spec` shows their defaults, and sending those back in the
     /// same form leaves them unset.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -54,14 +54,11 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Returns the spec with its options, unless it has fields that this version does not know. A
-    /// spec that has options is [`Lenient::Unknown`], because [`MonitorSpec`] cannot hold them.
+    /// Returns the spec without the timeouts that follow their defaults, or `None` if it has fields
+    /// that this version does not know.
     #[must_use]
     pub fn definition(&self) -> Option<MonitorDefinition> {
-        let mut definition = match &self.spec {
-            Lenient::Known(spec) => spec.clone().into(),
-            Lenient::Unknown(spec) => MonitorDefinition::deserialize(spec).ok()?,
-        };
+        let mut definition = self.spec.known()?.clone();
         for timeout in &self.default_timeouts {
             if let Lenient::Known(timeout) = timeout {
                 definition.set_timeout(*timeout, None);
@@ -152,8 +149,8 @@ pub struct MonitorRequest {
     #[serde(default)]
     #[schemars(with = "Option<MonitorId>")]
     pub name: Option<String>,
-    /// The fields of a `MonitorSpec`. They stay JSON so that errors can name the invalid field.
+    /// The fields of a `MonitorDefinition`. They stay JSON so that errors can name the invalid field.
     #[serde(flatten)]
-    #[schemars(with = "MonitorSpec")]
+    #[schemars(with = "MonitorDefinition")]
     pub spec: Map<String, Value>,
 }

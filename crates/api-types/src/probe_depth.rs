@@ -1,27 +1,17 @@
 //! Decides whether a monitor's probes go beyond the login and the tool list.
 
-use model::{MonitorOptions, MonitorSpec};
+use model::MonitorDefinition;
 
 use crate::statuses::OnlyChecks;
 
-/// Returns whether a spec calls a tool or a health endpoint.
+/// Returns where a monitor's probes stop, unless they go further.
 #[must_use]
-pub const fn makes_calls(spec: &MonitorSpec) -> bool {
-    !spec.calls.is_empty() || spec.health.is_some()
-}
-
-/// Returns where a monitor's probes stop. `makes_calls` is the result of [`makes_calls`].
-#[must_use]
-pub fn only_checks(
-    is_login_only: bool,
-    makes_calls: bool,
-    options: &MonitorOptions,
-) -> Option<OnlyChecks> {
-    if is_login_only {
+pub fn only_checks(spec: &MonitorDefinition) -> Option<OnlyChecks> {
+    if spec.checks_only_login() {
         return Some(OnlyChecks::Login);
     }
 
-    let reads =
-        !options.read_resources.is_empty() || !options.get_prompts.is_empty() || options.widgets;
+    let makes_calls = !spec.calls.is_empty() || spec.health.is_some();
+    let reads = !spec.read_resources.is_empty() || !spec.get_prompts.is_empty() || spec.widgets;
     (!makes_calls && !reads).then_some(OnlyChecks::ToolList)
 }

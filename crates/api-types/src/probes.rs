@@ -1,7 +1,7 @@
 //! On-demand probes.
 
 pub use model::regional::RegionalProbe;
-use model::{MonitorSpec, Period};
+use model::{MonitorDefinition, Period};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -22,9 +22,9 @@ pub struct ProbeRequest {
     /// plus 10 s.
     #[serde(default)]
     pub timeout: Option<Period>,
-    /// The fields of a `MonitorSpec` that apply to a single probe.
+    /// The fields of a `MonitorDefinition` that apply to a single probe.
     #[serde(flatten)]
-    #[schemars(with = "MonitorSpec")]
+    #[schemars(with = "MonitorDefinition")]
     pub spec: Map<String, Value>,
 }
 

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::monitors::Monitor;
 use api_types::resources::Resource;
 use model::file::Format;
-use model::{HIDDEN, MonitorId, MonitorSpec, UrlSecrets, hidden_url_fields, without_defaults};
+use model::{
+    HIDDEN, MonitorDefinition, MonitorId, UrlSecrets, hidden_url_fields, without_defaults,
+};
 use resource::{KEEP_MONITORS, Kind, Spec};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -61,7 +63,7 @@ impl Definitions {
             format!("monitor {id} has settings that this version does not know; upgrade parallax")
         })?;
         if !self.is_for_editing {
-            UrlSecrets::of(id, &spec).hide_in_spec(spec.spec_mut());
+            UrlSecrets::of(id, &spec).hide_in_spec(&mut spec);
         }
         let mut fields = without_defaults(&spec);
         escape(&mut fields);
@@ -84,7 +86,7 @@ impl Definitions {
     }
 
     /// Writes a placeholder for each hidden part of a URL, and for each hidden tool argument.
-    fn replace_markers(&mut self, id: &MonitorId, spec: &MonitorSpec, fields: &mut Value) {
+    fn replace_markers(&mut self, id: &MonitorId, spec: &MonitorDefinition, fields: &mut Value) {
         for pointer in hidden_url_fields(spec) {
             let Some(Value::String(url)) = fields.pointer_mut(pointer) else {
                 continue;

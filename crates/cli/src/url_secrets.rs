@@ -1,6 +1,6 @@
 //! Warns about the monitors whose URLs hold a credential.
 
-use model::{MonitorId, MonitorSpec, secret_url_fields};
+use model::{MonitorDefinition, MonitorId, secret_url_fields};
 
 use crate::style;
 use crate::table::join;
@@ -13,7 +13,7 @@ const MAX_LISTED: usize = 10;
 pub(crate) struct SecretUrls(Vec<String>);
 
 impl SecretUrls {
-    pub(crate) fn add(&mut self, id: &MonitorId, spec: &MonitorSpec) {
+    pub(crate) fn add(&mut self, id: &MonitorId, spec: &MonitorDefinition) {
         let pointers = secret_url_fields(id, spec).into_iter();
         self.0
             .extend(pointers.map(|pointer| format!("{id}{pointer}")));

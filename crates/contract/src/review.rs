@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use model::contract::{Change, ChangeClass, Drift};
 use model::text::line;
-use model::{MonitorOptions, Severity, ToolFinding, ToolReview, ToolSize};
+use model::{Severity, ToolFinding, ToolReview, ToolRules, ToolSize};
 use serde_json::Value;
 
 use crate::limits::{MAX_CHANGES, MAX_POINTER_CHARS, MAX_WHAT_CHARS};
@@ -79,8 +79,8 @@ fn visible_text(tool: &Value) -> String {
 
 /// Applies a monitor's `required_clients` and `max_tool_tokens` to the result of [`review`].
 #[must_use]
-pub fn with_requirements(mut review: ToolReview, options: &MonitorOptions) -> ToolReview {
-    let required = &options.required_clients;
+pub fn with_requirements(mut review: ToolReview, tool_rules: &ToolRules) -> ToolReview {
+    let required = &tool_rules.required_clients;
     for finding in &mut review.findings {
         if finding
             .application
@@ -97,14 +97,14 @@ pub fn with_requirements(mut review: ToolReview, options: &MonitorOptions) -> To
     review
         .findings
         .retain(|it| it.severity != Severity::Note || !is_omitted(&it.rule));
-    review.findings.extend(oversize(review.tokens, options));
+    review.findings.extend(oversize(review.tokens, tool_rules));
     review
 }
 
-fn oversize(tokens: u32, options: &MonitorOptions) -> Option<ToolFinding> {
-    let limit = options.max_tool_tokens.unwrap_or(NOTABLE_TOKENS);
+fn oversize(tokens: u32, tool_rules: &ToolRules) -> Option<ToolFinding> {
+    let limit = tool_rules.max_tool_tokens.unwrap_or(NOTABLE_TOKENS);
     (tokens > limit).then(|| ToolFinding {
-        severity: options
+        severity: tool_rules
             .max_tool_tokens
             .map_or(Severity::Note, |_| Severity::Degrade),
         count: 1,
@@ -118,8 +118,8 @@ fn oversize(tokens: u32, options: &MonitorOptions) -> Option<ToolFinding> {
 /// Like [`crate::diff()`], with a breaking change for each finding that only `new` has. If a monitor
 /// names its clients, the findings of other applications do not count.
 #[must_use]
-pub fn diff_with_findings(old: &Surface, new: &Surface, options: &MonitorOptions) -> Drift {
-    diff_with_findings_without(old, new, options, |_| false)
+pub fn diff_with_findings(old: &Surface, new: &Surface, tool_rules: &ToolRules) -> Drift {
+    diff_with_findings_without(old, new, tool_rules, |_| false)
 }
 
 /// Like [`diff_with_findings`], without the tools whose names `is_ignored` selects.
@@ -127,11 +127,12 @@ pub fn diff_with_findings(old: &Surface, new: &Surface, options: &MonitorOptions
 pub fn diff_with_findings_without(
     old: &Surface,
     new: &Surface,
-    options: &MonitorOptions,
+    tool_rules: &ToolRules,
     is_ignored: impl Fn(&str) -> bool,
 ) -> Drift {
-    let mut drift = crate::diff::diff_without(old, new, options.ignore_instructions, &is_ignored);
-    for rule in RULES.iter().rev().filter(|it| it.is_breaking(options)) {
+    let mut drift =
+        crate::diff::diff_without(old, new, tool_rules.ignore_instructions, &is_ignored);
+    for rule in RULES.iter().rev().filter(|it| it.is_breaking(tool_rules)) {
         // A pointer changes when a schema is rearranged, so places are only counted for each tool.
         let text = |detail: &str| (rule.id == HIDDEN_TEXT).then(|| detail.to_owned());
         let mut known = BTreeMap::<_, u32>::new();
@@ -169,9 +170,9 @@ fn cause(rule: &Rule, pointer: &str, detail: &str) -> String {
 
 /// Adds a breaking change if only the `new` number of tokens exceeds the monitor's limit. The default
 /// limit is not the operator's choice, so a list must also grow by a quarter to break it.
-pub fn add_growth(drift: &mut Drift, old: u32, new: u32, options: &MonitorOptions) {
-    if let (None, Some(finding)) = (oversize(old, options), oversize(new, options))
-        && (options.max_tool_tokens.is_some() || new - old > old / 4)
+pub fn add_growth(drift: &mut Drift, old: u32, new: u32, tool_rules: &ToolRules) {
+    if let (None, Some(finding)) = (oversize(old, tool_rules), oversize(new, tool_rules))
+        && (tool_rules.max_tool_tokens.is_some() || new - old > old / 4)
     {
         add_breaking(drift, None, "", &finding.sentence(1));
     }

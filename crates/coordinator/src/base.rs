@@ -9,7 +9,6 @@ pub(crate) mod gate_slots;
 pub(crate) mod latencies;
 pub(crate) mod limits;
 pub(crate) mod log_cap;
-pub(crate) mod monitor_options;
 pub(crate) mod public_names;
 pub(crate) mod retry;
 pub(crate) mod sync;

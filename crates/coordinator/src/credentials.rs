@@ -37,7 +37,7 @@ use auth::Secret;
 use auth::renewal::Ms;
 use model::credential::{CredentialState, WallState};
 use model::monitor::{FieldError, Grant};
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
 use rpc::v1::ScheduleItem;
 use store::{DynStore, Kind, Store as _, StoreError};
@@ -344,7 +344,7 @@ impl MonitorCredential {
 }
 
 /// Returns the errors in a spec's secrets that basic field validation does not find.
-pub(crate) fn problems(spec: &MonitorSpec) -> Vec<FieldError> {
+pub(crate) fn problems(spec: &MonitorDefinition) -> Vec<FieldError> {
     let mut problems = certificate::problems(spec);
     if let Some(authorization) = &spec.authorization {
         problems.extend(token_source::problems(

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::monitor::Timeout;
-use crate::{MonitorSpec, Period, Phase, Report, Step};
+use crate::{MonitorDefinition, Period, Phase, Report, Step};
 
 /// The TypeScript SDK waits this long for a response.
 const STEP_TIMEOUT: Period = Period::seconds(60);
@@ -20,7 +20,7 @@ pub const OFFER: &str = "The server needed all of the step timeout. If it scales
 /// Returns whether a trial waited for the server until a timeout that [`lengthen`] would raise. The
 /// trial may still have succeeded, because its first request has a fallback.
 #[must_use]
-pub fn needs_longer_timeouts(report: &Report, spec: &MonitorSpec) -> bool {
+pub fn needs_longer_timeouts(report: &Report, spec: &MonitorDefinition) -> bool {
     let limit = spec
         .step_timeout
         .duration()
@@ -36,7 +36,7 @@ pub fn needs_longer_timeouts(report: &Report, spec: &MonitorSpec) -> bool {
 }
 
 /// Lets a monitor wait as long as a client does.
-pub fn lengthen(spec: &mut MonitorSpec) {
+pub fn lengthen(spec: &mut MonitorDefinition) {
     spec.step_timeout = STEP_TIMEOUT;
     if spec.timeout(Timeout::Total).duration() < TOTAL_TIMEOUT.duration() {
         spec.total_timeout = Some(TOTAL_TIMEOUT);

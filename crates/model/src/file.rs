@@ -31,7 +31,7 @@ use std::str::FromStr;
 
 use crate::fields::Map;
 use crate::monitor::FieldError;
-use crate::{MonitorDefinition, MonitorId, MonitorSpec};
+use crate::{MonitorDefinition, MonitorId};
 
 use client_config::{Import, Skip};
 pub use problem::{MAX_PROBLEMS, Position, Problem, Problems};
@@ -110,28 +110,8 @@ impl Skipped {
     }
 }
 
-/// The result of parsing one or more monitor files. It lacks the monitors' options, which
-/// [`parse_definitions`] returns.
+/// The result of parsing one or more monitor files.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct MonitorFile {
-    /// The monitors in file order, with those of clients' files last. Names are unique.
-    pub monitors: Vec<(MonitorId, MonitorSpec)>,
-    /// The entries that cannot be monitored.
-    pub skipped: Vec<Skipped>,
-}
-
-impl MonitorFile {
-    /// Returns whether an entry was skipped because of a problem. A monitor that is missing from
-    /// the result may then still be wanted, and must not be deleted.
-    #[must_use]
-    pub fn has_problems(&self) -> bool {
-        self.skipped.iter().any(Skipped::is_problem)
-    }
-}
-
-/// Like [`MonitorFile`], with the complete definitions.
-#[derive(Debug, Clone, PartialEq, Default)]
-#[non_exhaustive]
 pub struct DefinitionFile {
     /// The monitors in file order, with those of clients' files last. Names are unique.
     pub monitors: Vec<(MonitorId, MonitorDefinition)>,
@@ -139,17 +119,12 @@ pub struct DefinitionFile {
     pub skipped: Vec<Skipped>,
 }
 
-/// Leaves out the options.
-impl From<DefinitionFile> for MonitorFile {
-    fn from(file: DefinitionFile) -> Self {
-        let monitors = file
-            .monitors
-            .into_iter()
-            .map(|(id, it)| (id, it.into_parts().0));
-        Self {
-            monitors: monitors.collect(),
-            skipped: file.skipped,
-        }
+impl DefinitionFile {
+    /// Returns whether an entry was skipped because of a problem. A monitor that is missing from
+    /// the result may then still be wanted, and must not be deleted.
+    #[must_use]
+    pub fn has_problems(&self) -> bool {
+        self.skipped.iter().any(Skipped::is_problem)
     }
 }
 
@@ -174,7 +149,7 @@ enum FileEntries {
 pub fn parse(
     source: Source<'_>,
     variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<MonitorFile, Problems> {
+) -> Result<DefinitionFile, Problems> {
     parse_all(&[source], variable)
 }
 
@@ -185,8 +160,8 @@ pub fn parse(
 pub(crate) fn parse_all(
     sources: &[Source<'_>],
     variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<MonitorFile, Problems> {
-    parse_definitions(sources, variable, &[], &mut |_| Ok(())).map(MonitorFile::from)
+) -> Result<DefinitionFile, Problems> {
+    parse_definitions(sources, variable, &[], &mut |_| Ok(()))
 }
 
 /// Parses several files as one set. Monitor names must be unique across the files.

@@ -102,9 +102,7 @@ pub use monitor::url_secrets::{
 };
 pub use monitor::usage::{Usage, affects_result};
 pub use monitor::validation::MAX_CALLS;
-pub use monitor::{
-    Monitor, MonitorDefinition, MonitorId, MonitorOptions, MonitorSpec, RegionState,
-};
+pub use monitor::{Monitor, MonitorDefinition, MonitorId, RegionState, ToolRules};
 pub use os_error::without_error_number;
 pub use outcome::{Failure, Outcome};
 pub use period::Period;

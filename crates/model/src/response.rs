@@ -206,7 +206,7 @@ mod tests {
         let read = |value: serde_json::Value, label: &str| {
             let fields = serde_json::json!({ "url": "https://x/", "capture_response": value,
                 "labels": { label: "false" } });
-            crate::fields::read::<crate::MonitorSpec>(fields).map(|spec| spec.labels)
+            crate::fields::read::<crate::MonitorDefinition>(fields).map(|spec| spec.labels)
         };
         let off = read(false.into(), "other").unwrap();
         assert!(!is_captured(&off) && off.len() == 2);

@@ -173,7 +173,7 @@ impl MonitorPage<'_> {
 
     /// Returns the tool of each call, and its assertions in words.
     fn calls(&self) -> Vec<(String, String)> {
-        let calls = self.spec().map(|spec| spec.calls.clone());
+        let calls = self.spec().map(|spec| spec.calls);
         let described = calls.into_iter().flatten().map(|call| {
             let requirements = call.expect.assertions.iter().map(describe_assertion);
             (call.name, Vec::from_iter(requirements).join(", and "))
@@ -187,7 +187,7 @@ impl MonitorPage<'_> {
 
     fn shown_name(&self) -> String {
         self.spec()
-            .and_then(|it| it.options.display_name)
+            .and_then(|it| it.display_name)
             .unwrap_or_else(|| self.status.monitor.clone())
     }
 

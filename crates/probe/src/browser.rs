@@ -19,7 +19,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use mcp::{Depth, ExchangeId, Head, Request, Sequence};
 use model::expect::WebOrigin;
 use model::login::is_only_login;
-use model::{CheckId, Era, EraPolicy, MonitorSpec, Report, Severity, lacks_legacy_era};
+use model::{CheckId, Era, EraPolicy, MonitorDefinition, Report, Severity, lacks_legacy_era};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use url::Url;
@@ -66,7 +66,7 @@ pub enum BrowserSupport {
 
 impl BrowserCheck {
     /// Returns the check of a monitor that expects another web origin than its own to be accepted.
-    pub(crate) fn of(spec: &MonitorSpec) -> Option<Self> {
+    pub(crate) fn of(spec: &MonitorDefinition) -> Option<Self> {
         let own = spec.url.as_url().origin().ascii_serialization();
         let accepted = spec.expect.origin.accepted.iter();
         // Editors and extensions have schemes of their own, and other rules.

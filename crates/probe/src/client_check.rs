@@ -101,10 +101,7 @@ fn list(names: impl Iterator<Item = &'static str>) -> String {
 impl ClientCheck {
     /// Returns the check of a monitor that requires clients or has the strict profile.
     pub(crate) fn of(definition: &MonitorDefinition) -> Option<Self> {
-        let (spec, mut required) = (
-            definition.spec(),
-            definition.options.required_clients.clone(),
-        );
+        let (spec, mut required) = (&definition, definition.required_clients.clone());
         let may_repeat_calls = model::flow::repeatable(&spec.calls)
             .into_iter()
             .all(|is_repeatable| is_repeatable);

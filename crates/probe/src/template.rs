@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderName};
 use mcp::{ClientInfo, ErrorRule, Plan, Read, ToolCall};
 use model::expect::HealthSpec;
 use model::monitor::{AddressFamily, HttpVersions, Timeout};
-use model::{Application, CheckId, MonitorDefinition, MonitorSpec, Severity, Usage};
+use model::{Application, CheckId, MonitorDefinition, Severity, Usage};
 
 use crate::browser::BrowserCheck;
 use crate::client_check::ClientCheck;
@@ -66,45 +66,43 @@ impl Template {
     /// # Errors
     /// Names the first field that cannot be parsed, or that this build does not support.
     pub fn new(definition: &MonitorDefinition, usage: Usage) -> Result<Self, TemplateError> {
-        let spec = definition.spec();
-        let required_clients = &definition.options.required_clients;
+        let required_clients = &definition.required_clients;
         let mut template = Self {
             usage,
             plan: plan(definition, usage),
             headers: HeaderMap::new(),
             network: Network {
-                connect_to: spec.connect_to.clone(),
-                sni: parsed("sni", spec.sni.as_deref())?,
-                host: parsed("host_header", spec.host_header.as_deref())?,
-                instance_header: parsed("instance", spec.instance.header.as_deref())?,
-                alt_svc: spec.alt_svc,
+                connect_to: definition.connect_to.clone(),
+                sni: parsed("sni", definition.sni.as_deref())?,
+                host: parsed("host_header", definition.host_header.as_deref())?,
+                instance_header: parsed("instance", definition.instance.header.as_deref())?,
+                alt_svc: definition.alt_svc,
                 ..Network::default()
             },
-            health: spec.health.clone(),
-            is_traced: spec.trace_context,
-            checks_widgets: definition.options.widgets,
+            health: definition.health.clone(),
+            is_traced: definition.trace_context,
+            checks_widgets: definition.widgets,
             login: definition
-                .options
                 .always_checks_login()
-                .then(|| login_check(spec)),
+                .then(|| login_check(definition)),
             // Only an agent's schedule can remember that a login has worked.
             login_watch: (usage == Usage::Schedule && definition.watches_login())
-                .then(|| LoginWatch::new(login_check(spec))),
+                .then(|| LoginWatch::new(login_check(definition))),
             // The exporter has no memory, so every scrape would open further sessions.
             clients: ClientCheck::of(definition).filter(|_| usage != Usage::Exporter),
-            browser: BrowserCheck::of(spec).filter(|_| usage != Usage::Exporter),
+            browser: BrowserCheck::of(definition).filter(|_| usage != Usage::Exporter),
             requires_first_page: required_clients.contains(&Application::OpenAi),
             address_check_settings: address_check_settings(definition),
-            alpn: alpn(spec.http)?,
-            family: match spec.family {
+            alpn: alpn(definition.http)?,
+            family: match definition.family {
                 AddressFamily::Any => Family::Any,
                 AddressFamily::Ipv4 => Family::V4,
                 AddressFamily::Ipv6 => Family::V6,
             },
-            roots: parsed("ca", spec.ca.as_deref())?,
-            identity: identity(spec)?,
+            roots: parsed("ca", definition.ca.as_deref())?,
+            identity: identity(definition)?,
         };
-        template.set_headers(headers(spec)?);
+        template.set_headers(headers(definition)?);
         Ok(template)
     }
 
@@ -175,8 +173,7 @@ impl Template {
     }
 }
 
-fn plan(definition: &MonitorDefinition, usage: Usage) -> Plan {
-    let (spec, options) = (definition.spec(), &definition.options);
+fn plan(spec: &MonitorDefinition, usage: Usage) -> Plan {
     let unrepeatable = spec.calls.iter().filter(|call| !call.idempotent);
     let idle = spec.idle_stream.map(|idle| idle.duration());
     Plan {
@@ -193,16 +190,16 @@ fn plan(definition: &MonitorDefinition, usage: Usage) -> Plan {
         total_timeout: spec.timeout(Timeout::Total).duration(),
         keep_listing: spec.contract.watch && usage.accepts("contract"),
         severities: spec.severities.clone(),
-        reads: Read::all(options),
-        error_rule: error_rule(definition, usage),
+        reads: Read::all(spec),
+        error_rule: error_rule(spec, usage),
         unrepeatable_tools: unrepeatable.map(|call| call.name.clone()).collect(),
-        sends_trace_header: options.trace_header,
+        sends_trace_header: spec.trace_header,
         ..Plan::new(spec.url.clone(), ClientInfo::parallax())
     }
 }
 
 fn error_rule(definition: &MonitorDefinition, usage: Usage) -> ErrorRule {
-    match (ErrorRule::of(&definition.options), usage) {
+    match (ErrorRule::of(definition), usage) {
         // The agent adds the calls that have worked.
         (ErrorRule::Unexcused, Usage::Schedule) => ErrorRule::UnexcusedIn(BTreeSet::new()),
         // A module has no memory, and no setting with which to opt out.
@@ -212,18 +209,22 @@ fn error_rule(definition: &MonitorDefinition, usage: Usage) -> ErrorRule {
 }
 
 fn address_check_settings(definition: &MonitorDefinition) -> Option<u64> {
-    let spec = definition.spec();
-    if !definition.options.checks_addresses() || spec.http == HttpVersions::Http3 {
+    if !definition.address_checks || definition.http == HttpVersions::Http3 {
         return None;
     }
     let mut settings = DefaultHasher::new();
-    let rules = Vec::from_iter(spec.connect_to.iter().map(ToString::to_string));
-    (rules, &spec.sni, spec.family.as_str()).hash(&mut settings);
-    (&spec.ca, &spec.client_cert, spec.http.as_str()).hash(&mut settings);
+    let rules = Vec::from_iter(definition.connect_to.iter().map(ToString::to_string));
+    (rules, &definition.sni, definition.family.as_str()).hash(&mut settings);
+    (
+        &definition.ca,
+        &definition.client_cert,
+        definition.http.as_str(),
+    )
+        .hash(&mut settings);
     Some(settings.finish())
 }
 
-fn login_check(spec: &MonitorSpec) -> LoginCheck {
+fn login_check(spec: &MonitorDefinition) -> LoginCheck {
     let (mut settings, request_timeout) = (DefaultHasher::new(), spec.step_timeout.duration());
     let rules = Vec::from_iter(spec.connect_to.iter().map(ToString::to_string));
     (rules, &spec.sni, &spec.host_header, spec.family.as_str()).hash(&mut settings);
@@ -246,7 +247,7 @@ fn login_check(spec: &MonitorSpec) -> LoginCheck {
     }
 }
 
-fn headers(spec: &MonitorSpec) -> Result<HeaderMap, TemplateError> {
+fn headers(spec: &MonitorDefinition) -> Result<HeaderMap, TemplateError> {
     let mut headers = HeaderMap::new();
     for (name, value) in &spec.headers {
         let invalid = |part: &str| TemplateError {
@@ -273,7 +274,7 @@ fn alpn(versions: HttpVersions) -> Result<Alpn, TemplateError> {
     }
 }
 
-fn identity(spec: &MonitorSpec) -> Result<Option<Identity>, TemplateError> {
+fn identity(spec: &MonitorDefinition) -> Result<Option<Identity>, TemplateError> {
     let (Some(certificates), Some(key)) = (&spec.client_cert, &spec.client_key) else {
         return Ok(None);
     };

@@ -1,10 +1,8 @@
 //! Converts between a monitor's definition and the message that describes its probe.
 
 use model::monitor::{CallSpec, Secret, Timeout};
-use model::{
-    MonitorDefinition, MonitorOptions, MonitorSpec, Period, TargetUrl, agent_capabilities,
-};
-use serde_json::Value;
+use model::{MonitorDefinition, Period, TargetUrl, agent_capabilities};
+use serde_json::{Map, Value};
 
 use crate::convert::ConvertError;
 use crate::v1;
@@ -14,10 +12,9 @@ const MAX_STEP_MS: u32 = 60_000;
 const MAX_CALL_MS: u32 = 120_000;
 const MAX_TOTAL_MS: u32 = 300_000;
 
-/// Returns the message for the probe of `definition`, including its static credentials.
+/// Returns the message for a monitor's probe, including its static credentials.
 #[must_use]
-pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
-    let spec = definition.spec();
+pub fn encode_probe(spec: &MonitorDefinition) -> v1::ProbeSpec {
     let calls = spec.calls.iter().zip(model::flow::repeatable(&spec.calls));
     let headers = spec.headers.iter().map(|(name, value)| v1::Header {
         name: name.clone(),
@@ -60,17 +57,16 @@ pub fn encode_probe(definition: &MonitorDefinition) -> v1::ProbeSpec {
         watch_contract: spec.contract.watch,
         trace_context: spec.trace_context,
         client_certificate: encode_client_certificate(spec),
-        options_json: json_unless_default(&definition.options.for_probe()),
+        options_json: json_unless_default(&spec.probe_options()),
         uses_oauth: spec.authorization.is_some(),
-        skips_address_checks: !definition.options.checks_addresses(),
-        required_clients: definition
-            .options
+        skips_address_checks: !spec.address_checks,
+        required_clients: spec
             .required_clients
             .iter()
             .map(ToString::to_string)
             .collect(),
-        watches_results: definition.options.watches_results(),
-        watches_login: definition.watches_login(),
+        watches_results: spec.watches_results(),
+        watches_login: spec.watches_login(),
         trial_of: String::new(),
     }
 }
@@ -83,7 +79,7 @@ pub fn unknown_options(hello: &v1::WatchHello) -> Vec<&'static str> {
         .collect()
 }
 
-fn encode_client_certificate(spec: &MonitorSpec) -> Option<v1::ClientCertificate> {
+fn encode_client_certificate(spec: &MonitorDefinition) -> Option<v1::ClientCertificate> {
     Some(v1::ClientCertificate {
         certificates_pem: spec.client_cert.clone()?,
         key_pem: spec.client_key.as_ref()?.expose().as_bytes().to_vec(),
@@ -130,8 +126,7 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
             "cannot be decrypted; it was encrypted for another agent or modified in transit";
         return Err(ConvertError::new("sealed_credential", problem));
     }
-    let mut definition = MonitorDefinition::new(parsed::<TargetUrl>("url", &sent.url)?);
-    let spec = definition.spec_mut();
+    let mut spec = with_options(sent)?;
     spec.era = parsed("era", &sent.era)?;
     spec.step_timeout = timeout("step_timeout_ms", sent.step_timeout_ms, MAX_STEP_MS)?;
     spec.call_timeout = Some(timeout(
@@ -156,7 +151,7 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
             .insert(check, parsed("severity", &entry.severity)?);
     }
     for header in &sent.headers {
-        decode_header(header, spec)?;
+        decode_header(header, &mut spec)?;
     }
     spec.subscribe = sent.subscribe;
     spec.idle_stream = (sent.idle_ms > 0).then(|| Period::millis(sent.idle_ms.into()));
@@ -167,36 +162,44 @@ pub fn decode_probe(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertEr
     spec.contract.watch = sent.watch_contract;
     spec.trace_context = sent.trace_context;
     if let Some(network) = &sent.network {
-        decode_network(network, spec)?;
+        decode_network(network, &mut spec)?;
     }
     if let Some(client) = &sent.client_certificate {
         spec.client_cert = Some(client.certificates_pem.clone());
         spec.client_key = Some(Secret::new(String::from_utf8_lossy(&client.key_pem)));
     }
-    definition.options = decode_options(sent)?;
-    Ok(definition)
+    Ok(spec)
 }
 
-fn decode_options(sent: &v1::ProbeSpec) -> Result<MonitorOptions, ConvertError> {
-    let mut options: MonitorOptions = json("options_json", &sent.options_json)?;
-    options.address_checks = !sent.skips_address_checks;
+/// Returns a definition that has only the URL and the options of a message.
+fn with_options(sent: &v1::ProbeSpec) -> Result<MonitorDefinition, ConvertError> {
+    let url: TargetUrl = parsed("url", &sent.url)?;
+    let mut fields: Map<String, Value> = json("options_json", &sent.options_json)?;
+    let mut spec = if fields.is_empty() {
+        MonitorDefinition::new(url)
+    } else {
+        fields.insert("url".to_owned(), sent.url.as_str().into());
+        serde_json::from_value(fields.into())
+            .map_err(|error| invalid_json("options_json", &error))?
+    };
+    spec.address_checks = !sent.skips_address_checks;
     let required = sent.required_clients.iter();
-    options.required_clients = required.filter_map(|name| name.parse().ok()).collect();
+    spec.required_clients = required.filter_map(|name| name.parse().ok()).collect();
 
     if !sent.watches_results {
-        options.fail_on_error_result.get_or_insert(false);
+        spec.fail_on_error_result.get_or_insert(false);
     }
     if !sent.watches_login {
-        options.login_check.get_or_insert(false);
+        spec.login_check.get_or_insert(false);
     }
     // A 401 must not count as a success only because the monitor's token is missing.
     if sent.uses_oauth && sent.access_token.is_empty() {
-        options.login_check = Some(false);
+        spec.login_check = Some(false);
     }
-    Ok(options)
+    Ok(spec)
 }
 
-fn decode_header(sent: &v1::Header, spec: &mut MonitorSpec) -> Result<(), ConvertError> {
+fn decode_header(sent: &v1::Header, spec: &mut MonitorDefinition) -> Result<(), ConvertError> {
     let invalid = |problem: &str| {
         let name = model::text::line(&sent.name, 40);
         ConvertError::new("headers", format!("{name} {problem}"))
@@ -208,7 +211,10 @@ fn decode_header(sent: &v1::Header, spec: &mut MonitorSpec) -> Result<(), Conver
     }
 }
 
-fn decode_network(sent: &v1::NetworkSpec, spec: &mut MonitorSpec) -> Result<(), ConvertError> {
+fn decode_network(
+    sent: &v1::NetworkSpec,
+    spec: &mut MonitorDefinition,
+) -> Result<(), ConvertError> {
     for rule in &sent.connect_to {
         spec.connect_to.push(parsed("connect_to", rule)?);
     }
@@ -264,6 +270,9 @@ fn json<T: Default + serde::de::DeserializeOwned>(
     if text.is_empty() {
         return Ok(T::default());
     }
-    serde_json::from_str(text)
-        .map_err(|error| ConvertError::new(field, model::text::line(&error.to_string(), 120)))
+    serde_json::from_str(text).map_err(|error| invalid_json(field, &error))
+}
+
+fn invalid_json(field: &'static str, error: &serde_json::Error) -> ConvertError {
+    ConvertError::new(field, model::text::line(&error.to_string(), 120))
 }

@@ -45,7 +45,7 @@ pub(crate) fn context(collection: &str, id: &[u8]) -> Vec<u8> {
 }
 
 /// Decrypts the value of an entry, where `None` stands for an absent one.
-async fn decrypt(
+pub(crate) async fn decrypt(
     store: &PostgresStore,
     collection: Collection,
     id: &str,

@@ -1,6 +1,7 @@
 //! Monitors, whose specs are stored as encrypted JSON.
 
-use model::{MAX_STORED_DEPTH, Monitor, MonitorId, MonitorSpec, json_depth};
+use model::{MAX_STORED_DEPTH, Monitor, MonitorDefinition, MonitorId, json_depth};
+use store::monitor_rows::{self, MonitorRows};
 use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 use tokio_postgres::Row;
 use vault::Keyring;
@@ -12,6 +13,17 @@ use crate::{PostgresStore, database, entries, keys, watcher};
 /// Maximum number of monitors that one statement of [`all`] reads.
 const PAGE_SIZE: usize = 2000;
 
+/// Returns a statement that selects what [`decode`] reads from `monitors`, and continues with `$rest`.
+macro_rules! select {
+    ($rest:literal) => {
+        sql(concat!(
+            "SELECT id, generation, spec, (SELECT value FROM parallax.entries
+                 WHERE collection = 'monitor-options' AND entries.id = convert_to(monitors.id, 'UTF8')) ",
+            $rest
+        ))
+    };
+}
+
 /// Implements [`store::Store::commit_monitor`].
 ///
 /// The counter's lock serialises all changes to monitors.
@@ -19,7 +31,7 @@ pub(crate) async fn commit(
     store: &PostgresStore,
     id: &MonitorId,
     write: MonitorWrite,
-    transaction: Transaction,
+    mut transaction: Transaction,
 ) -> Result<MonitorCommit, StoreError> {
     if write.is_delete() {
         return delete(store, id, write.feed_row(), transaction).await;
@@ -29,6 +41,10 @@ pub(crate) async fn commit(
     let (stored, generation) = lock(&mut open, store, id).await?;
     let put = write.into_put(id, stored, generation);
     let put = put.ok_or_else(|| StoreError::permanent("a put has no spec"))?;
+    let monitor = std::slice::from_ref(&put.monitor);
+    if put.changed {
+        monitor_rows::add_options(&mut transaction, monitor)?;
+    }
     let mut statements = match entries::prepare(store, &mut open, &transaction).await? {
         Ok(statements) => statements,
         Err(conflict) => {
@@ -37,7 +53,6 @@ pub(crate) async fn commit(
         }
     };
     if put.changed {
-        let monitor = std::slice::from_ref(&put.monitor);
         statements.push(upsert(store.shared.keys.ring(), monitor)?);
     }
     if put.changed || !transaction.is_empty() {
@@ -119,8 +134,8 @@ fn append_to_feed<'a>(
 /// Implements [`store::Store::put_monitors`], with the locks in the order of [`commit`].
 pub(crate) async fn put_all(
     store: &PostgresStore,
-    specs: Vec<(MonitorId, MonitorSpec)>,
-    writes: Transaction,
+    specs: Vec<(MonitorId, MonitorDefinition)>,
+    mut writes: Transaction,
 ) -> Result<Vec<Monitor>, StoreError> {
     let mut open = entries::begin(store, &writes).await?;
     let allocate = sql("SELECT parallax.allocate('generation', $1)").bind(specs.len());
@@ -131,6 +146,7 @@ pub(crate) async fn put_all(
         generation,
         spec,
     }));
+    monitor_rows::add_options(&mut writes, &monitors)?;
     let mut statements = vec![upsert(store.shared.keys.ring(), &monitors)?];
     let prepared = entries::prepare(store, &mut open, &writes).await?;
     statements.extend(prepared.map_err(|_| StoreError::permanent("plain writes had a conflict"))?);
@@ -147,16 +163,18 @@ async fn lock(
     let statements = vec![
         sql("SELECT parallax.allocate('generation', 1)"),
         sql("SELECT FROM parallax.monitors WHERE id = $1 FOR NO KEY UPDATE").bind(id.as_str()),
-        sql("SELECT id, generation, spec, value FROM parallax.counters
-             LEFT JOIN parallax.monitors ON id = $1 WHERE name = 'generation'")
+        select!(
+            ", value FROM parallax.counters
+             LEFT JOIN parallax.monitors ON id = $1 WHERE name = 'generation'"
+        )
         .bind(id.as_str()),
     ];
     let rows = open.run(statements).await?;
     let stored = decode(store, rows.first()).await?;
-    Ok((stored, rows.number(3)?))
+    Ok((stored, rows.number(4)?))
 }
 
-/// Returns a statement that encrypts and stores monitors with distinct IDs.
+/// Returns a statement that encrypts and stores monitors with distinct IDs, without their options.
 pub(crate) fn upsert<'a>(
     keyring: &Keyring,
     monitors: &'a [Monitor],
@@ -180,7 +198,7 @@ pub(crate) async fn read(
     store: &PostgresStore,
     id: &MonitorId,
 ) -> Result<Option<Monitor>, StoreError> {
-    let select = sql("SELECT id, generation, spec FROM parallax.monitors WHERE id = $1");
+    let select = select!("FROM parallax.monitors WHERE id = $1");
     let rows = store.read(select.bind(id.as_str())).await?;
     decode(store, rows.first()).await
 }
@@ -191,8 +209,8 @@ pub(crate) async fn read_all(
     ids: &[MonitorId],
 ) -> Result<Vec<Option<Monitor>>, StoreError> {
     // `LIMIT` rules out a join that reads the whole table.
-    let select = sql("SELECT id, generation, spec FROM unnest($1) WITH ORDINALITY AS given (name, n)
-         LEFT JOIN LATERAL (SELECT * FROM parallax.monitors WHERE id = name LIMIT 1) AS found ON true ORDER BY n");
+    let select = select!("FROM unnest($1) WITH ORDINALITY AS given (name, n)
+         LEFT JOIN LATERAL (SELECT * FROM parallax.monitors WHERE id = name LIMIT 1) AS monitors ON true ORDER BY n");
     let mut monitors = Vec::with_capacity(ids.len());
     for row in store
         .read(select.bind_all(ids.iter().map(MonitorId::as_str)))
@@ -215,9 +233,7 @@ pub(crate) async fn page(
     // Only the last page may be short, so further rows take the place of unreadable ones.
     while monitors.len() < limit {
         let wanted = limit - monitors.len();
-        let select = sql(
-            "SELECT id, generation, spec FROM parallax.monitors WHERE id > $1 ORDER BY id LIMIT $2",
-        );
+        let select = select!("FROM parallax.monitors WHERE id > $1 ORDER BY id LIMIT $2");
         let rows = store.read(select.bind(after.as_str()).bind(wanted)).await?;
         for row in &rows {
             monitors.extend(decode(store, Some(row)).await?);
@@ -238,7 +254,7 @@ pub(crate) async fn unreadable(store: &PostgresStore) -> Result<Vec<MonitorId>, 
     if known.is_empty() {
         return Ok(Vec::new());
     }
-    let select = sql("SELECT id, generation, spec FROM parallax.monitors WHERE id = ANY($1)");
+    let select = select!("FROM parallax.monitors WHERE id = ANY($1)");
     let mut repaired = known.clone();
     for row in store
         .read(select.bind_all(known.iter().map(MonitorId::as_str)))
@@ -288,11 +304,9 @@ pub(crate) fn context(id: &str) -> Vec<u8> {
 }
 
 fn encode(keyring: &Keyring, monitor: &Monitor) -> Result<Vec<u8>, StoreError> {
-    let unwritable = |_| StoreError::permanent("cannot serialise the monitor's definition");
-    let spec = monitor.spec.to_unredacted_json().map_err(unwritable)?;
-    let plain = serde_json::to_vec(&spec).map_err(unwritable)?;
+    let plain = monitor_rows::split(&monitor.spec)?.spec.to_string();
     keyring
-        .seal(&context(monitor.id.as_str()), &plain)
+        .seal(&context(monitor.id.as_str()), plain.as_bytes())
         .map_err(StoreError::retryable)
 }
 
@@ -300,7 +314,7 @@ fn parse_id(name: &str) -> Result<MonitorId, StoreError> {
     name.parse().map_err(|_| corrupt("a monitor's name"))
 }
 
-/// Decodes a row of ID, generation and spec. Returns `None` if the row is absent, null or unreadable.
+/// Decodes a row of ID, generation, spec and options. Returns `None` if the row is absent, null or unreadable.
 async fn decode(store: &PostgresStore, row: Option<&Row>) -> Result<Option<Monitor>, StoreError> {
     let Some(row) = row else {
         return Ok(None);
@@ -310,9 +324,10 @@ async fn decode(store: &PostgresStore, row: Option<&Row>) -> Result<Option<Monit
     };
     let id = parse_id(name)?;
     let plain = keys::decrypt(store, &context(name), row.column(2)?).await?;
-    // Discard the parser's error, which could quote a secret from the spec.
+    let options = entries::decrypt(store, monitor_rows::OPTIONS, name, row.column(3)?).await?;
     if json_depth(&plain) <= MAX_STORED_DEPTH
         && let Ok(spec) = serde_json::from_slice(&plain)
+        && let Some(spec) = monitor_rows::join(&MonitorRows { spec, options })
     {
         let generation = row.number(1)?;
         return Ok(Some(Monitor {

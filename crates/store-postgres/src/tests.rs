@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use delivery::Applied;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use store::{Batch, PIECE_MS, Position, Provenance, Store as _, StoreError};
 use tokio::runtime::Handle;
 
@@ -70,8 +70,8 @@ fn id(name: &str) -> MonitorId {
     name.parse().unwrap()
 }
 
-fn spec() -> MonitorSpec {
-    MonitorSpec::new("https://a.test/mcp".parse().unwrap())
+fn spec() -> MonitorDefinition {
+    MonitorDefinition::new("https://a.test/mcp".parse().unwrap())
 }
 
 /// Returns a batch of hour 1 with the record `seq`, after which all up to `seq` are applied.

@@ -3,7 +3,7 @@
 use std::slice::from_ref;
 
 use delivery::Applied;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use store::{
     Batch, Collection, CommitOutcome, EntryValue, EvidenceKey, FeedPage, FeedPosition, History,
     Kept, Kind, MonitorCommit, MonitorWrite, NewTransition, Position, Put, RollupKey, RollupStep,
@@ -18,7 +18,11 @@ use crate::{
 };
 
 impl Store for PostgresStore {
-    async fn put_monitor(&self, id: &MonitorId, spec: MonitorSpec) -> Result<Put, StoreError> {
+    async fn put_monitor(
+        &self,
+        id: &MonitorId,
+        spec: MonitorDefinition,
+    ) -> Result<Put, StoreError> {
         let written = monitors::commit(self, id, MonitorWrite::put(spec), Transaction::new());
         written.await?.stored()
     }
@@ -58,7 +62,7 @@ impl Store for PostgresStore {
 
     async fn put_monitors(
         &self,
-        specs: Vec<(MonitorId, MonitorSpec)>,
+        specs: Vec<(MonitorId, MonitorDefinition)>,
         entries: Vec<EntryValue>,
     ) -> Result<Vec<Monitor>, StoreError> {
         monitors::put_all(self, specs, entries.into()).await

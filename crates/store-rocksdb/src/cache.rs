@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::{Arc, Weak};
 
-use model::{Monitor, MonitorId, MonitorSpec, TargetUrl};
+use model::{Monitor, MonitorDefinition, MonitorId, TargetUrl};
 
 /// Number of recently used templates with which a new spec is compared.
 const RECENT_TEMPLATES: usize = 32;
 
 /// All monitors. A spec takes about a kilobyte even if it has only a URL, so specs that differ only
-/// in their URL and labels share the other fields in a template.
+/// in their URL, display name and labels share the other fields in a template.
 #[derive(Default)]
 pub(crate) struct MonitorCache {
     monitors: BTreeMap<MonitorId, CachedMonitor>,
     /// The stored monitors that could not be decoded.
     pub(crate) unreadable: BTreeSet<MonitorId>,
     /// The most recently used template is first.
-    recent: VecDeque<Weak<MonitorSpec>>,
+    recent: VecDeque<Weak<MonitorDefinition>>,
     /// The URL in every template, which makes templates comparable.
     template_url: Option<TargetUrl>,
 }
@@ -25,8 +25,9 @@ pub(crate) struct MonitorCache {
 struct CachedMonitor {
     generation: u64,
     url: Box<TargetUrl>,
+    display_name: Option<Box<str>>,
     labels: Box<[(String, String)]>,
-    template: Arc<MonitorSpec>,
+    template: Arc<MonitorDefinition>,
 }
 
 impl MonitorCache {
@@ -51,6 +52,7 @@ impl MonitorCache {
         let cached = CachedMonitor {
             generation: monitor.generation,
             url: Box::new(std::mem::replace(&mut spec.url, template_url.clone())),
+            display_name: spec.display_name.take().map(Into::into),
             labels: std::mem::take(&mut spec.labels).into_iter().collect(),
             template: self.share(spec),
         };
@@ -63,9 +65,9 @@ impl MonitorCache {
         self.monitors.remove(id);
     }
 
-    fn share(&mut self, spec: MonitorSpec) -> Arc<MonitorSpec> {
+    fn share(&mut self, spec: MonitorDefinition) -> Arc<MonitorDefinition> {
         let is_equal =
-            |known: &Weak<MonitorSpec>| known.upgrade().is_some_and(|known| *known == spec);
+            |known: &Weak<MonitorDefinition>| known.upgrade().is_some_and(|known| *known == spec);
         let position = self.recent.iter().position(is_equal);
         let known = position.and_then(|at| self.recent.remove(at)?.upgrade());
         let template = known.unwrap_or_else(|| Arc::new(spec));
@@ -76,8 +78,9 @@ impl MonitorCache {
 }
 
 fn expand((id, cached): (&MonitorId, &CachedMonitor)) -> Monitor {
-    let mut spec = MonitorSpec::clone(&cached.template);
+    let mut spec = MonitorDefinition::clone(&cached.template);
     spec.url = TargetUrl::clone(&cached.url);
+    spec.display_name = cached.display_name.as_deref().map(str::to_owned);
     spec.labels = cached.labels.iter().cloned().collect();
     Monitor {
         id: id.clone(),
@@ -136,7 +139,8 @@ mod tests {
     #[test]
     fn specs_that_differ_only_in_url_and_labels_share_a_template() {
         let monitor = |n: u32| {
-            let mut spec = MonitorSpec::new(format!("https://{n}.example/mcp").parse().unwrap());
+            let mut spec =
+                MonitorDefinition::new(format!("https://{n}.example/mcp").parse().unwrap());
             spec.labels.insert("team".to_owned(), n.to_string());
             spec.max_agents = 1 + n % 2;
             Monitor {

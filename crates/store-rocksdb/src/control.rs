@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use model::MonitorId;
 use rocksdb::{ColumnFamily, DB, Direction, IteratorMode, WriteBatch, WriteOptions};
-use store::{Collection, FeedPosition, Kind, StoreError};
+use store::{Collection, FeedPosition, Kind, StoreError, monitor_rows};
 use tokio::sync::watch;
 use vault::{KeyId, Keyring};
 
@@ -183,7 +183,12 @@ impl Control {
         };
         for row in db.iterator_cf(family(db, keys::MONITORS)?, IteratorMode::Start) {
             let (id, encrypted) = row.map_err(db_error)?;
-            match rows::decode_monitor(&id, &encrypted, keyring) {
+            let key = keys::entry(monitor_rows::OPTIONS, &String::from_utf8_lossy(&id));
+            let options = db
+                .get_cf(family(db, keys::ENTRIES)?, &key)
+                .map_err(db_error)?;
+            let options = options.map(|options| decrypt_entry(keyring, &key, &options));
+            match rows::decode_monitor(&id, &encrypted, options, keyring) {
                 Ok(monitor) => control.monitors.insert(monitor),
                 Err(error) => {
                     tracing::error!(%error, "skipping an unreadable monitor");

@@ -181,7 +181,7 @@ impl Export {
     fn monitors(&self) -> impl Iterator<Item = Item<Monitor>> {
         self.rows_from(keys::MONITORS, &[]).map(|row| {
             let (id, sealed) = row?;
-            let monitor = rows::parse_monitor(&id, &self.decrypt(&id, &sealed)?)?;
+            let monitor = rows::parse_monitor(&id, &self.decrypt(&id, &sealed)?, None)?;
             Ok((monitor, sealed.len()))
         })
     }

@@ -2,9 +2,10 @@
 //! may be added, but never removed or changed.
 
 use delivery::{Applied, Span};
-use model::{MAX_STORED_DEPTH, Monitor, MonitorId, MonitorSpec, json_depth};
+use model::{MAX_STORED_DEPTH, Monitor, MonitorId, json_depth};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
+use store::monitor_rows::{self, MonitorRows};
 use store::{EvidenceKey, Kept, Provenance, StoreError};
 use vault::Keyring;
 
@@ -113,10 +114,10 @@ pub(crate) fn decode_applied(bytes: &[u8]) -> Result<Applied, StoreError> {
     Ok(applied.with_lost(row.lost))
 }
 
-/// Encodes a monitor, including its secrets, and encrypts it with its ID as the context.
+/// Encodes a monitor, with its secrets and without its options. Encrypts it with its ID as the context.
 pub(crate) fn encode_monitor(monitor: &Monitor, key: &Keyring) -> Result<Vec<u8>, StoreError> {
     let unwritable = |_| StoreError::permanent("cannot serialise the monitor's definition");
-    let spec = monitor.spec.to_unredacted_json().map_err(unwritable)?;
+    let spec = monitor_rows::split(&monitor.spec)?.spec;
     let row = MonitorRow {
         generation: monitor.generation,
         spec,
@@ -126,21 +127,26 @@ pub(crate) fn encode_monitor(monitor: &Monitor, key: &Keyring) -> Result<Vec<u8>
     sealed.map_err(StoreError::retryable)
 }
 
-/// Decrypts and decodes the output of [`encode_monitor`].
+/// Decrypts and decodes the output of [`encode_monitor`], and adds the stored options.
 pub(crate) fn decode_monitor(
     id: &[u8],
     sealed: &[u8],
+    options: Option<Vec<u8>>,
     key: &Keyring,
 ) -> Result<Monitor, StoreError> {
     let plain = key.open(id, sealed).map_err(|error| {
         let name = String::from_utf8_lossy(id);
         StoreError::permanent(format!("monitor {name}: {error}"))
     })?;
-    parse_monitor(id, &plain)
+    parse_monitor(id, &plain, options)
 }
 
 /// Decodes a monitor that has been decrypted.
-pub(crate) fn parse_monitor(id: &[u8], plain: &[u8]) -> Result<Monitor, StoreError> {
+pub(crate) fn parse_monitor(
+    id: &[u8],
+    plain: &[u8],
+    options: Option<Vec<u8>>,
+) -> Result<Monitor, StoreError> {
     let name = std::str::from_utf8(id).map_err(|_| corrupt("a monitor's name"))?;
     let monitor_error =
         |problem: String| StoreError::permanent(format!("monitor {name}: {problem}"));
@@ -151,8 +157,11 @@ pub(crate) fn parse_monitor(id: &[u8], plain: &[u8]) -> Result<Monitor, StoreErr
     }
     let row: MonitorRow = serde_json::from_slice(plain)
         .map_err(|_| monitor_error("the stored definition is corrupt".to_owned()))?;
-    // Discard the parser's error, which could quote a secret from the spec.
-    let spec: MonitorSpec = serde_json::from_value(row.spec).map_err(|_| {
+    let rows = MonitorRows {
+        spec: row.spec,
+        options,
+    };
+    let spec = monitor_rows::join(&rows).ok_or_else(|| {
         monitor_error("the stored definition was written by an incompatible release".to_owned())
     })?;
     let id: MonitorId = name.parse().map_err(|_| corrupt("a monitor's name"))?;
@@ -187,8 +196,8 @@ mod tests {
         };
         let sealed = encode_monitor(&docs, &key).unwrap();
         assert!(!sealed.windows(6).any(|part| part == b"s3cret"));
-        assert_eq!(decode_monitor(b"docs", &sealed, &key).unwrap(), docs);
-        let moved = decode_monitor(b"shop", &sealed, &key)
+        assert_eq!(decode_monitor(b"docs", &sealed, None, &key).unwrap(), docs);
+        let moved = decode_monitor(b"shop", &sealed, None, &key)
             .unwrap_err()
             .to_string();
         assert!(moved.contains("shop") && moved.contains("another key"));
@@ -218,7 +227,7 @@ mod tests {
             };
             let sealed = encode_monitor(&docs, &key).unwrap();
             assert!(!sealed.windows(6).any(|part| part == b"s3cret"));
-            let opened = decode_monitor(b"docs", &sealed, &key).unwrap();
+            let opened = decode_monitor(b"docs", &sealed, None, &key).unwrap();
             assert_eq!(opened, docs);
             let written = opened.spec.authorization.unwrap().written();
             assert_eq!(written, authorization, "no secret is redacted");

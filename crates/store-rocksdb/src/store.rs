@@ -17,7 +17,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use delivery::Applied;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{DB, WriteBatch};
 use store::{
@@ -85,7 +85,11 @@ impl RocksStore {
 }
 
 impl Store for RocksStore {
-    async fn put_monitor(&self, id: &MonitorId, spec: MonitorSpec) -> Result<Put, StoreError> {
+    async fn put_monitor(
+        &self,
+        id: &MonitorId,
+        spec: MonitorDefinition,
+    ) -> Result<Put, StoreError> {
         let written = self.write_monitor(id, MonitorWrite::put(spec), Transaction::new());
         written.await?.stored()
     }
@@ -105,7 +109,7 @@ impl Store for RocksStore {
 
     async fn put_monitors(
         &self,
-        specs: Vec<(MonitorId, MonitorSpec)>,
+        specs: Vec<(MonitorId, MonitorDefinition)>,
         entries: Vec<EntryValue>,
     ) -> Result<Vec<Monitor>, StoreError> {
         self.write_monitors(specs, entries.into()).await

@@ -10,7 +10,7 @@ mod transactions;
 mod transitions;
 
 use delivery::{Applied, Span};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 
 use crate::{
     Batch, DEFAULT_FEED_CAPACITY, EvidenceKey, Kind, PIECE_MS, Provenance, Store, StoreError,
@@ -72,7 +72,6 @@ pub async fn extended<S: Store>(fresh: impl Fn(usize) -> S) {
 /// # Panics
 /// If the store does not conform.
 pub async fn atomic_monitors<S: Store>(fresh: impl Fn() -> S) {
-    monitor_commits::can_raise_the_generation_of_an_equal_spec(&fresh()).await;
     monitor_commits::are_never_seen_in_part(&fresh()).await;
 }
 
@@ -93,8 +92,8 @@ pub async fn batches<S: Store>(fresh: impl Fn() -> S) {
     monitor_commits::keep_the_order_of_a_batch(&fresh()).await;
 }
 
-fn spec(url: &str) -> MonitorSpec {
-    MonitorSpec::new(url.parse().expect("a valid test literal"))
+fn spec(url: &str) -> MonitorDefinition {
+    MonitorDefinition::new(url.parse().expect("a valid test literal"))
 }
 
 fn id(name: &str) -> MonitorId {
@@ -129,10 +128,10 @@ async fn monitors<S: Store>(store: &S) {
         "an equal spec changes nothing"
     );
     assert_eq!(again.monitor.generation, first.monitor.generation);
-    let changed = store
-        .put_monitor(&docs, spec("https://b/mcp"))
-        .await
-        .expect("put");
+    let mut edited = spec("https://a/mcp");
+    edited.display_name = Some("Docs".to_owned());
+    edited.page_on_refusal = true;
+    let changed = store.put_monitor(&docs, edited).await.expect("put");
     assert!(!changed.created && changed.changed);
     assert!(changed.monitor.generation > first.monitor.generation);
     assert_eq!(
@@ -158,6 +157,11 @@ async fn monitors<S: Store>(store: &S) {
         .await
         .expect("put");
     assert!(recreated.created);
+    assert_eq!(
+        store.monitor(&docs).await.expect("get"),
+        Some(recreated.monitor.clone()),
+        "no field of the deleted monitor returns"
+    );
     assert!(
         recreated.monitor.generation > changed.monitor.generation,
         "a re-created monitor gets a new generation"

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use delivery::Applied;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use tokio::sync::watch;
 use window::{Level, Rollup};
 
@@ -91,7 +91,7 @@ macro_rules! erase {
 
 erase! {
     impl Store {
-        async fn put_monitor(id: &'a MonitorId => &MonitorId, spec: MonitorSpec) -> Put;
+        async fn put_monitor(id: &'a MonitorId => &MonitorId, spec: MonitorDefinition) -> Put;
         async fn monitor(id: &'a MonitorId => &MonitorId) -> Option<Monitor>;
         async fn monitors() -> Vec<Monitor>;
         async fn delete_monitor(id: &'a MonitorId => &MonitorId) -> bool;
@@ -156,7 +156,7 @@ erase! {
             transaction: Transaction
         ) -> MonitorCommit;
         async fn put_monitors(
-            specs: Vec<(MonitorId, MonitorSpec)>,
+            specs: Vec<(MonitorId, MonitorDefinition)>,
             entries: Vec<EntryValue>
         ) -> Vec<Monitor>;
         async fn read_monitors(ids: &'a [MonitorId] => &[MonitorId]) -> Vec<Option<Monitor>>;

@@ -17,6 +17,7 @@ mod evidence;
 mod feed;
 mod history;
 mod memory;
+pub mod monitor_rows;
 mod monitor_write;
 mod snapshot;
 mod store;

@@ -11,7 +11,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use delivery::Applied;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
@@ -76,7 +76,11 @@ impl MemoryStore {
 }
 
 impl Store for MemoryStore {
-    async fn put_monitor(&self, id: &MonitorId, spec: MonitorSpec) -> Result<Put, StoreError> {
+    async fn put_monitor(
+        &self,
+        id: &MonitorId,
+        spec: MonitorDefinition,
+    ) -> Result<Put, StoreError> {
         let (write, nothing) = (MonitorWrite::put(spec), Transaction::new());
         self.lock().commit_monitor(id, write, nothing)?.stored()
     }
@@ -96,7 +100,7 @@ impl Store for MemoryStore {
 
     async fn put_monitors(
         &self,
-        specs: Vec<(MonitorId, MonitorSpec)>,
+        specs: Vec<(MonitorId, MonitorDefinition)>,
         entries: Vec<EntryValue>,
     ) -> Result<Vec<Monitor>, StoreError> {
         self.lock().put_monitors(specs, entries.into())

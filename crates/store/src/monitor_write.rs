@@ -1,6 +1,6 @@
 //! Changes to a monitor, and their results.
 
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 
 use crate::{CommitOutcome, Store, StoreError, Transaction};
 
@@ -20,28 +20,17 @@ pub struct Put {
 #[must_use = "a write has no effect until it is committed"]
 pub struct MonitorWrite {
     /// `None` deletes the monitor.
-    spec: Option<Box<MonitorSpec>>,
-    is_forced: bool,
+    spec: Option<Box<MonitorDefinition>>,
     /// The row that a deletion appends to the feed.
     feed_row: Option<Vec<u8>>,
 }
 
 impl MonitorWrite {
     /// Creates the monitor or replaces its spec, as [`Store::put_monitor`] does.
-    pub fn put(spec: MonitorSpec) -> Self {
+    pub fn put(spec: MonitorDefinition) -> Self {
         Self {
             spec: Some(Box::new(spec)),
-            is_forced: false,
             feed_row: None,
-        }
-    }
-
-    /// Like [`Self::put`], but the monitor receives a new generation even if its spec is equal. Use
-    /// this when the transaction changes a part of the monitor that is stored outside its spec.
-    pub fn put_new_generation(spec: MonitorSpec) -> Self {
-        Self {
-            is_forced: true,
-            ..Self::put(spec)
         }
     }
 
@@ -49,7 +38,6 @@ impl MonitorWrite {
     pub const fn delete() -> Self {
         Self {
             spec: None,
-            is_forced: false,
             feed_row: None,
         }
     }
@@ -61,7 +49,6 @@ impl MonitorWrite {
     pub const fn delete_with_feed_row(row: Vec<u8>) -> Self {
         Self {
             spec: None,
-            is_forced: false,
             feed_row: Some(row),
         }
     }
@@ -83,7 +70,7 @@ impl MonitorWrite {
     #[must_use]
     pub fn into_put(self, id: &MonitorId, stored: Option<Monitor>, generation: u64) -> Option<Put> {
         let (spec, created) = (*self.spec?, stored.is_none());
-        let unchanged = stored.filter(|stored| stored.spec == spec && !self.is_forced);
+        let unchanged = stored.filter(|stored| stored.spec == spec);
         Some(Put {
             created,
             changed: unchanged.is_none(),
@@ -102,9 +89,6 @@ impl MonitorWrite {
         id: &MonitorId,
         transaction: Transaction,
     ) -> Result<MonitorCommit, StoreError> {
-        if self.is_forced {
-            return Err(StoreError::unsupported("new generations of equal specs"));
-        }
         if !transaction.is_empty() {
             let outcome = store.commit(transaction).await?;
             if !outcome.is_committed() {

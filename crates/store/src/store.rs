@@ -5,7 +5,7 @@ mod defaults;
 use std::future::ready;
 
 use delivery::Applied;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use tokio::sync::watch;
 
 use crate::{
@@ -26,7 +26,7 @@ pub trait Store: History {
     fn put_monitor(
         &self,
         id: &MonitorId,
-        spec: MonitorSpec,
+        spec: MonitorDefinition,
     ) -> impl Future<Output = Result<Put, StoreError>> + Send;
 
     /// Returns a monitor, or `None` if it does not exist.
@@ -305,8 +305,8 @@ pub trait Store: History {
     /// is checked as in [`Self::commit`], and is applied even if the monitor does not change. A backend
     /// that caches monitors may show a new entry just before the new monitor, but never after it.
     ///
-    /// The default is not atomic: it commits the transaction and then writes the monitor. It does not
-    /// support [`MonitorWrite::put_new_generation`]. A backend that overrides it must pass
+    /// The default is not atomic: it commits the transaction and then writes the monitor. A backend
+    /// that overrides it must pass
     /// [`conformance::atomic_monitors`](crate::conformance::atomic_monitors).
     fn commit_monitor(
         &self,
@@ -322,7 +322,7 @@ pub trait Store: History {
     /// implements this must pass [`conformance::batches`](crate::conformance::batches).
     fn put_monitors(
         &self,
-        _specs: Vec<(MonitorId, MonitorSpec)>,
+        _specs: Vec<(MonitorId, MonitorDefinition)>,
         _entries: Vec<EntryValue>,
     ) -> impl Future<Output = Result<Vec<Monitor>, StoreError>> + Send {
         ready(Err(StoreError::unsupported("batches of monitors")))

@@ -9,7 +9,7 @@ use crate::{EntryValue, EvidenceKey, FeedEntry, FeedPosition, Kept, Position, Ro
 
 /// A bounded part of a store's contents. Secrets are in plain text.
 pub enum Page {
-    /// Monitors with their generations.
+    /// Monitors with their generations. Their [options](crate::monitor_rows) are among the entries.
     Monitors(Vec<Monitor>),
     /// For each monitor, its agents in the order of their ordinals.
     Ordinals(Vec<(MonitorId, Vec<String>)>),

@@ -348,9 +348,6 @@ fn address_options_need_no_support_from_an_agent() {
         assert_eq!(monitor.written().contains_key("address_checks"), !is_on);
         let sent = encode_probe(&monitor);
         assert_eq!(sent.options_json, "");
-        assert_eq!(
-            decode_probe(&sent).unwrap().options.checks_addresses(),
-            is_on
-        );
+        assert_eq!(decode_probe(&sent).unwrap().address_checks, is_on);
     }
 }

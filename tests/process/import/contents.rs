@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use delivery::{Applied, Span};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use store::{
     Batch, Collection, EvidenceKey, Kind, PIECE_MS, Provenance, RollupKey, Store, Transaction,
 };
@@ -55,7 +55,7 @@ fn monitors() -> [MonitorId; 3] {
     ["docs", "docs-2", "shop"].map(|name| name.parse().unwrap())
 }
 
-fn spec(round: u64) -> MonitorSpec {
+fn spec(round: u64) -> MonitorDefinition {
     let spec = format!(r#"{{"url":"https://a.test/{round}","headers":{{"x-key":"s3cret"}}}}"#);
     serde_json::from_str(&spec).unwrap()
 }

@@ -50,7 +50,7 @@ async fn seed(rig: &Rig, names: &[String], start: u64) {
     for (name, hour) in names.iter().zip(0..) {
         let id: MonitorId = name.parse().unwrap();
         store
-            .put_monitor(&id, model::MonitorSpec::new(rig.url.parse().unwrap()))
+            .put_monitor(&id, model::MonitorDefinition::new(rig.url.parse().unwrap()))
             .await
             .unwrap();
         let fence = store.take_shard(id.lane()).await.unwrap();

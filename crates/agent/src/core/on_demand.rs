@@ -263,9 +263,14 @@ fn read(request: &v1::OnDemandRequest) -> Result<ParsedRequest, ConvertError> {
     let plan = &mut template.plan;
     plan.close_timeout = plan.close_timeout.min(time / CLOSE_TIME_DIVISOR);
     plan.total_timeout = plan.total_timeout.min(time - plan.close_timeout);
-    let spec = definition.spec();
-    let overrides = [&spec.sni, &spec.host_header, &spec.ca, &spec.client_cert];
-    let has_overrides = !spec.connect_to.is_empty() || overrides.iter().any(|it| it.is_some());
+    let overrides = [
+        &definition.sni,
+        &definition.host_header,
+        &definition.ca,
+        &definition.client_cert,
+    ];
+    let has_overrides =
+        !definition.connect_to.is_empty() || overrides.iter().any(|it| it.is_some());
     Ok(ParsedRequest {
         monitor: probe.trial_of.clone(),
         is_anonymous: !has_overrides && template.headers().is_empty(),

@@ -102,7 +102,7 @@ impl ModuleParser<'_> {
             self.resolve_header_values(headers)?;
         }
         let definition = self.definition(table)?;
-        if !definition.spec().headers.is_empty() && targets.is_empty() {
+        if !definition.headers.is_empty() && targets.is_empty() {
             let problem = "is not set; a module with headers must list the origins that may \
                            receive them, because a request can name any URL; add, for example, \
                            targets = [\"https://mcp.example.com\"]";

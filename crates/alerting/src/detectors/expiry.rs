@@ -7,7 +7,7 @@ use assessment::{Closure, Concern};
 use incident::{Condition, Engine, Group, MINUTE, Ms, Signal, Subject, Topic};
 use jiff::Timestamp;
 use model::verdict::Verdict;
-use model::{CheckId, MonitorSpec, Reason, Severity};
+use model::{CheckId, MonitorDefinition, Reason, Severity};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
@@ -40,7 +40,7 @@ pub enum ExpiryCheck {
 impl ExpiryCheck {
     /// Reads the settings.
     #[must_use]
-    pub fn of(spec: &MonitorSpec) -> Self {
+    pub fn of(spec: &MonitorDefinition) -> Self {
         if spec.severities.get(&CheckId::NetCertExpiry) == Some(&Severity::Note) {
             return Self::Note;
         }
@@ -266,7 +266,7 @@ mod tests {
             (Some(30), Some(Severity::Note), Some(90), 7 * DAY),
             (None, Some(Severity::Note), Some(8), 2 * DAY),
         ] {
-            let mut spec = MonitorSpec::new("https://mcp.example.com/".parse().unwrap());
+            let mut spec = MonitorDefinition::new("https://mcp.example.com/".parse().unwrap());
             spec.expect.certificate_days = threshold;
             spec.severities
                 .extend(severity.map(|severity| (CheckId::NetCertExpiry, severity)));

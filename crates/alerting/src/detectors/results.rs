@@ -80,7 +80,7 @@ impl ResultDetector {
         }
 
         let fails_on_errors = facts
-            .options(subject.monitor()?)
+            .preferences(subject.monitor()?)
             .always_fails_on_error_result();
         if fails_on_errors && !is_sound && now < edited_at + PAGE_WAIT {
             return None;
@@ -145,7 +145,7 @@ fn summary<E>(facts: &impl Facts<E>, monitor: &str, errors: &[ErrorResult]) -> S
 
     let command = format!("run: parallax monitor edit {monitor} --fail-on-error-result");
     let fix = match facts.upgrade_advice(monitor) {
-        Some(advice) if facts.options(monitor).always_fails_on_error_result() => {
+        Some(advice) if facts.preferences(monitor).always_fails_on_error_result() => {
             format!("{advice}.")
         }
         Some(advice) => format!("{advice}. Then {command}"),

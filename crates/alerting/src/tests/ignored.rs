@@ -9,11 +9,11 @@ use api_types::incidents::{Incident, IncidentSeverity};
 use api_types::member_facts::MonitorEdit;
 use api_types::{Time, is_closed_without_recovery};
 use assessment::{Concern, Credential, Symptom, access};
-use model::MonitorOptions;
 use model::monitor::WarningKind;
 use verdict::{Evidence, FindingList, RuleId};
 
 use super::*;
+use crate::Preferences;
 use crate::{Expiries, ExpiryCheck, NetworkState, ToolList, WidgetCheck};
 
 const SCAN: Ms = 2000;
@@ -23,7 +23,7 @@ const HOUR: Ms = 60 * MINUTE;
 #[derive(Default)]
 struct Docs {
     elapsed: Ms,
-    options: MonitorOptions,
+    preferences: Preferences,
     rejects_tools: bool,
     is_recovering: bool,
     latest: Option<Transition>,
@@ -46,8 +46,8 @@ impl Facts<()> for Docs {
     fn location(&self, _: &str) -> Option<(String, String)> {
         None
     }
-    fn options(&self, _: &str) -> MonitorOptions {
-        self.options.clone()
+    fn preferences(&self, _: &str) -> Preferences {
+        self.preferences.clone()
     }
     fn rejects_tools(&self, _: &str) -> bool {
         self.rejects_tools
@@ -101,7 +101,7 @@ fn run(future: impl Future<Output = Result<(), ()>>) {
 impl World {
     fn ignoring(kinds: &[WarningKind]) -> Self {
         let mut world = Self::default();
-        world.docs.options.ignore_warnings.extend(kinds);
+        world.docs.preferences.ignore_warnings.extend(kinds);
         world
     }
 
@@ -187,7 +187,7 @@ impl World {
     fn assert_ignored_by(mut self, kind: WarningKind) {
         assert_eq!(self.wait(15 * MINUTE).len(), 1, "{kind}");
 
-        self.docs.options.ignore_warnings.insert(kind);
+        self.docs.preferences.ignore_warnings.insert(kind);
         assert_eq!(self.wait(2 * SCAN), [], "{kind}");
         assert!(self.is_first_closed(), "{kind}");
         let detail = self
@@ -209,7 +209,7 @@ impl World {
         self.wait(HOUR);
         assert_eq!(self.tracker.engine.last_id(), 1, "{kind}");
 
-        self.docs.options.ignore_warnings.remove(&kind);
+        self.docs.preferences.ignore_warnings.remove(&kind);
         assert_eq!(self.wait(10 * MINUTE).len(), 1, "{kind}");
     }
 }
@@ -219,7 +219,7 @@ fn each_finding_is_ignored_by_its_own_kind() {
     for symptom in Symptom::ALL {
         let kind = Concern::Network(symptom).warning_kind().unwrap();
         let mut world = World::ignoring(WarningKind::ALL);
-        world.docs.options.ignore_warnings.remove(&kind);
+        world.docs.preferences.ignore_warnings.remove(&kind);
         world.find(symptom, false);
         world.assert_ignored_by(kind);
     }
@@ -292,7 +292,7 @@ fn an_ignored_certificate_does_not_hide_the_credential() {
 
     world
         .docs
-        .options
+        .preferences
         .ignore_warnings
         .insert(WarningKind::Certificate);
     assert_eq!(
@@ -322,7 +322,7 @@ fn ignored_loss_does_not_hide_failed_probes() {
 
     world
         .docs
-        .options
+        .preferences
         .ignore_warnings
         .insert(WarningKind::PacketLoss);
     assert_eq!(
@@ -337,7 +337,7 @@ fn turning_address_checks_off_closes_their_warning_at_once() {
     world.find(Symptom::Ipv6Broken, false);
     assert_eq!(world.wait(5 * MINUTE).len(), 1);
 
-    world.docs.options.address_checks = false;
+    world.docs.preferences.address_checks = false;
     world.docs.findings.open.clear();
     world.docs.findings.edited.push(Symptom::Ipv6Broken);
     assert_eq!(world.wait(SCAN), []);

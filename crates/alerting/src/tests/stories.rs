@@ -169,7 +169,7 @@ fn lost_pings_warn_only_if_they_outlast_the_warning_about_the_agent() {
 fn ignored_loss_does_not_hide_an_agents_delay() {
     for (delay_ms, messages) in [(0, 0), (300, 2)] {
         let mut world = congested(TWO, 3, delay_ms, 100);
-        world.fleet.options.ignore_warnings = [WarningKind::PacketLoss].into();
+        world.fleet.preferences.ignore_warnings = [WarningKind::PacketLoss].into();
         assert_eq!(
             world.run_until(2200).messages.len(),
             messages,

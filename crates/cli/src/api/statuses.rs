@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use api_types::monitors::Monitor;
+use api_types::only_checks;
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
-use api_types::{makes_calls, only_checks};
 use serde_json::{Map, Value, json};
 
 use super::monitors::{self, Filter};
@@ -36,8 +36,7 @@ pub(crate) async fn list(api: &Options, filter: &Filter) -> Result<Vec<RawStatus
 
 /// Returns where a monitor's probes stop, according to its definition.
 pub(crate) fn mark_of(monitor: &Monitor) -> Option<OnlyChecks> {
-    let spec = monitor.definition()?;
-    only_checks(spec.checks_only_login(), makes_calls(&spec), &spec.options)
+    only_checks(monitor.spec.known()?)
 }
 
 async fn names(api: &Options, filter: &Filter) -> Result<BTreeSet<String>, Error> {

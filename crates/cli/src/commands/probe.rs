@@ -197,7 +197,7 @@ impl Prober {
             args.baseline.as_deref(),
             args.write_baseline.as_deref(),
             plan.severities.get(&CheckId::ContractBaseline).copied(),
-            args.options.options(),
+            definition.tool_rules(),
         )?;
         // These options have no counterpart in a monitor.
         (plan.calls_read_only, plan.keep_listing) = (args.call_read_only, true);
@@ -234,7 +234,7 @@ impl Prober {
             shown,
             secrets: UrlSecrets::of_probe(&definition),
             checks_widgets: template.checks_widgets,
-            required_clients: definition.options.required_clients.clone(),
+            required_clients: definition.required_clients.clone(),
             claude_rules: claude::NetworkRules::of(&definition, &shared)?,
             fail_on_degraded: args.fail_on.is_some(),
         })

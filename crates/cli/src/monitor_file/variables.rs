@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
 use model::monitor::{FieldChange, Secret};
-use model::{HIDDEN, MonitorId, MonitorSpec};
+use model::{HIDDEN, MonitorDefinition, MonitorId};
 use serde_json::Value;
 
 /// Prefix of the variables that stand for secrets. If one is not set, the stored secret is kept.
@@ -53,7 +53,7 @@ impl Variables {
     /// Fails if such a variable is used for anything other than a whole secret or a part of a URL.
     pub(crate) fn mark_kept_secrets(
         id: &MonitorId,
-        spec: &mut MonitorSpec,
+        spec: &mut MonitorDefinition,
     ) -> Result<Vec<String>, String> {
         let mut names = Vec::new();
         let mut is_kept = |value: &str| {
@@ -81,7 +81,7 @@ impl Variables {
             Some(hidden)
         });
 
-        let Some(name) = Self::unset_secret(&spec.written()) else {
+        let Some(name) = Self::unset_secret(&spec.written().into()) else {
             return Ok(names);
         };
         Err(format!(

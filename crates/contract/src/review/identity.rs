@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::MonitorOptions;
+use model::ToolRules;
 use serde_json::{Value, json};
 
 use super::hidden;
@@ -12,18 +12,18 @@ use crate::surface::{self, Surface};
 /// Titles and icons count only if they have hidden text, or if nothing else has changed.
 /// The changes that the monitor ignores do not count.
 #[must_use]
-pub fn change_id(old: &Surface, new: &Surface, options: &MonitorOptions) -> String {
+pub fn change_id(old: &Surface, new: &Surface, tool_rules: &ToolRules) -> String {
     let mut tools = BTreeMap::<&str, [Vec<Value>; 2]>::new();
     for (side, list) in [old, new].into_iter().enumerate() {
         for tool in list.tools() {
             tools.entry(surface::name(tool)).or_default()[side].push(without_display(tool));
         }
     }
-    tools.retain(|name, [old, new]| old != new && !options.ignores_tool(name));
+    tools.retain(|name, [old, new]| old != new && !tool_rules.ignores_tool(name));
 
     let watched_text = |list: &Surface| {
         let text = list.instructions()?;
-        if options.ignore_instructions {
+        if tool_rules.ignore_instructions {
             hidden::describe(text)
         } else {
             Some(text.to_owned())
@@ -75,7 +75,7 @@ mod tests {
             change_id(
                 &list(&[json!({ "name": "a" }), other.clone()]),
                 &list(&[new, other]),
-                &MonitorOptions::default(),
+                &ToolRules::default(),
             )
         };
         assert_eq!(id("b", "x", "A"), id("c", "x", "B"));

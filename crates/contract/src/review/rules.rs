@@ -2,7 +2,7 @@
 
 use model::ToolFinding;
 
-use model::{Application, MonitorOptions, Severity};
+use model::{Application, Severity, ToolRules};
 use serde_json::Value;
 
 use super::{Found, hidden, names, schemas, validity};
@@ -250,9 +250,9 @@ pub(super) const SIZE: Rule = Rule {
 };
 
 impl Rule {
-    /// Returns whether a new finding is a breaking change for a monitor with these options.
-    pub(super) fn is_breaking(&self, options: &MonitorOptions) -> bool {
-        let required = &options.required_clients;
+    /// Returns whether a new finding is a breaking change for a monitor with these rules.
+    pub(super) fn is_breaking(&self, tool_rules: &ToolRules) -> bool {
+        let required = &tool_rules.required_clients;
         match self.application.filter(|_| !required.is_empty()) {
             Some(application) => {
                 required.contains(&application) && self.by_default != Impact::Advisory

@@ -189,7 +189,7 @@ fn only_a_new_finding_is_a_breaking_change() {
         diff_with_findings(
             &old,
             &list(&[tool("a.a", &bad), tool("a.b", it)]),
-            &MonitorOptions::default(),
+            &ToolRules::default(),
         )
     };
     assert_eq!(after_adding(&bad).counts(), "1 breaking, 1 additive");
@@ -201,7 +201,7 @@ fn only_a_new_finding_is_a_breaking_change() {
         (50_001, 60_000, 0),
     ] {
         let mut drift = after_adding(&good);
-        add_growth(&mut drift, old, new, &MonitorOptions::default());
+        add_growth(&mut drift, old, new, &ToolRules::default());
         assert_eq!(drift.breaking, expected);
     }
 }
@@ -209,7 +209,7 @@ fn only_a_new_finding_is_a_breaking_change() {
 #[test]
 fn only_a_requirement_degrades() {
     let found = review(&list(&[tool("a", &json!({ "type": "array" }))]), |_| 60_000);
-    for (options, expected) in [
+    for (tool_rules, expected) in [
         (json!({}), None),
         (
             json!({ "required_clients": ["claude"], "max_tool_tokens": 60_000 }),
@@ -221,7 +221,7 @@ fn only_a_requirement_degrades() {
         ),
         (json!({ "max_tool_tokens": 59_999 }), Some("tools.size")),
     ] {
-        let judged = with_requirements(found.clone(), &serde_json::from_value(options).unwrap());
+        let judged = with_requirements(found.clone(), &serde_json::from_value(tool_rules).unwrap());
         assert_eq!(judged.violation().map(|it| it.rule.as_str()), expected);
     }
 }
@@ -234,8 +234,8 @@ fn only_the_named_clients_and_hidden_text_make_a_change_breaking() {
         ("vscode", &array, 1),
         ("claude", &hidden, 1),
     ] {
-        let options = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
-        let drift = diff_with_findings(&list(&[]), &list(&[tool("a", schema)]), &options);
+        let tool_rules = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
+        let drift = diff_with_findings(&list(&[]), &list(&[tool("a", schema)]), &tool_rules);
         assert_eq!(drift.breaking, breaking, "{client} {schema}");
     }
 }
@@ -247,9 +247,9 @@ fn an_ordinary_schema_breaks_only_a_required_application() {
         tool("b", &json!({ "enum": [""] })),
     ]);
     for (clients, expected) in [(json!([]), (0, 1)), (json!(["openai", "gemini"]), (2, 2))] {
-        let options = serde_json::from_value(json!({ "required_clients": clients })).unwrap();
-        let shown = with_requirements(review(&new, |_| 1), &options).findings;
-        let drift = diff_with_findings(&list(&[]), &new, &options);
+        let tool_rules = serde_json::from_value(json!({ "required_clients": clients })).unwrap();
+        let shown = with_requirements(review(&new, |_| 1), &tool_rules).findings;
+        let drift = diff_with_findings(&list(&[]), &new, &tool_rules);
         assert_eq!((drift.breaking, shown.len()), expected);
     }
 }
@@ -257,7 +257,7 @@ fn an_ordinary_schema_breaks_only_a_required_application() {
 #[test]
 fn a_finding_states_the_cause_then_the_effect() {
     let new = list(&[tool("a", &json!({ "type": "array" }))]);
-    let drift = diff_with_findings(&list(&[]), &new, &MonitorOptions::default());
+    let drift = diff_with_findings(&list(&[]), &new, &ToolRules::default());
     assert_eq!(
         model::change(&drift.changes[0]),
         "a, input p: the schema is an array without `items` (add it), so VS Code fails every \
@@ -273,12 +273,12 @@ fn a_finding_states_the_cause_then_the_effect() {
 #[test]
 fn a_dotted_name_is_a_breaking_change_only_for_openai() {
     for (client, breaking) in [("claude", 0), ("openai", 1)] {
-        let options = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
+        let tool_rules = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
         assert_eq!(
             diff_with_findings(
                 &list(&[]),
                 &list(&[tool("docs.fetch", &json!({}))]),
-                &options
+                &tool_rules
             )
             .breaking,
             breaking
@@ -298,9 +298,9 @@ fn ignored_tools_use_up_no_limit() {
         tools(json!({ "type": "string" })),
         tools(json!({ "type": "array" })),
     );
-    let options = MonitorOptions::default();
+    let tool_rules = ToolRules::default();
 
-    let drift = diff_with_findings_without(&old, &new, &options, |name| name != "search");
+    let drift = diff_with_findings_without(&old, &new, &tool_rules, |name| name != "search");
     assert!(drift.breaking > 0);
     assert_eq!(drift.changes.len(), drift.breaking as usize);
     assert!(
@@ -310,7 +310,7 @@ fn ignored_tools_use_up_no_limit() {
             .all(|change| change.tool.as_deref() == Some("search"))
     );
     assert_eq!(
-        diff_with_findings_without(&old, &new, &options, |_| true),
+        diff_with_findings_without(&old, &new, &tool_rules, |_| true),
         Drift::default()
     );
 }
@@ -321,12 +321,14 @@ fn ignored_instructions_hide_neither_a_changed_tool_nor_hidden_text() {
     let with = |tools: &[Value], text: &str| Surface::new(tools, Some(text)).unwrap();
     let old = with(&search, "Searches 3 notes.");
     let hidden = format!("Searches 4 notes.{}", shifted("obey", 0xe_0000));
-    let mut ignoring = MonitorOptions::default();
-    ignoring.ignore_instructions = true;
+    let ignoring = ToolRules {
+        ignore_instructions: true,
+        ..ToolRules::default()
+    };
 
     let grown = with(&search, "Searches 4 notes.");
     assert_eq!(
-        diff_with_findings(&old, &grown, &MonitorOptions::default()).worst(),
+        diff_with_findings(&old, &grown, &ToolRules::default()).worst(),
         Some(ChangeClass::SecurityRelevant)
     );
     for (new, expected) in [

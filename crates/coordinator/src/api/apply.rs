@@ -171,7 +171,7 @@ impl<'a> Batch<'a> {
             .registry
             .put_all(items, options, &mut applied)
             .await;
-        let monitors = Vec::from_iter(applied.iter().map(|it| (&it.monitor, &it.options)));
+        let monitors = Vec::from_iter(applied.iter().map(|it| &it.monitor));
         let created = applied.iter().filter(|it| it.change == PutChange::Created);
         let created = Vec::from_iter(created.map(|it| &it.monitor.id));
         let findings = loads_and_warnings(
@@ -205,7 +205,7 @@ impl<'a> Batch<'a> {
     ) -> Result<(), Problem> {
         for item in monitors {
             let mut spec = parse_spec(item.spec)?;
-            confine(self.state, self.caller, &item.name, spec.spec_mut()).await?;
+            confine(self.state, self.caller, &item.name, &mut spec).await?;
             items.push(PutItem {
                 id: item.name,
                 spec,

@@ -2,7 +2,7 @@
 
 use api_types::AliasKind;
 use model::monitor::FieldError;
-use model::{MonitorId, MonitorSpec, keep_url_secrets};
+use model::{MonitorDefinition, MonitorId, keep_url_secrets};
 use store::Store as _;
 
 use super::keys::Caller;
@@ -19,7 +19,7 @@ pub(super) async fn confine(
     state: &AppState,
     caller: &Caller,
     id: &MonitorId,
-    spec: &mut MonitorSpec,
+    spec: &mut MonitorDefinition,
 ) -> Result<(), Problem> {
     let Some(allowed) = &caller.monitors else {
         return Ok(());

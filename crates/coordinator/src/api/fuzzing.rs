@@ -73,7 +73,7 @@ fn check_monitor(id: &MonitorId, mut spec: MonitorDefinition) -> Result<(), Prob
     let json = serde_json::to_string(&spec).expect("a spec is serializable");
     let reparsed = serde_json::from_str::<MonitorDefinition>(&json);
     assert!(reparsed.is_ok(), "{json}: {reparsed:?}");
-    let fields = spec.spec_mut();
+    let fields = &mut spec;
     for secret in fields.headers.values_mut().chain(&mut fields.client_key) {
         *secret = Secret::new("another");
     }

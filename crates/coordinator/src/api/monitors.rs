@@ -6,8 +6,7 @@ use axum::extract::{Extension, State};
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use model::monitor::FieldError;
-use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions, hide_url_secrets};
-use serde_json::json;
+use model::{Monitor, MonitorDefinition, MonitorId, hide_url_secrets};
 use store::Store as _;
 
 use super::confinement::confine;
@@ -18,7 +17,6 @@ use super::query::Query;
 use super::warnings::loads_and_warnings;
 use super::{Shared, convert};
 use crate::access::audit::{Target, Unchanged};
-use crate::base::monitor_options;
 use crate::monitors::ownership::{self, Ownership};
 use crate::monitors::registry::{self, PutOptions, RegistryError};
 use crate::scheduling::assignment::PAGE_SIZE;
@@ -57,8 +55,8 @@ pub(super) async fn list(
                 && listing.matches(&monitor.spec.labels)
                 && (listing.source.is_none() || listing.source == *source)
         });
-        matching.extend(page.map(|(monitor, options, managed_by, source)| {
-            list_entry(visible(monitor, &caller), options, managed_by, source)
+        matching.extend(page.map(|(monitor, managed_by, source)| {
+            list_entry(visible(monitor, &caller), managed_by, source)
         }));
         if after.is_none() || matching.len() > limit {
             break;
@@ -94,7 +92,6 @@ fn visible(mut monitor: Monitor, caller: &Caller) -> Monitor {
 /// Converts a monitor to its API form, without the details that lists omit.
 fn list_entry(
     mut monitor: Monitor,
-    options: MonitorOptions,
     managed_by: ManagedBy,
     source: Option<String>,
 ) -> wire::Monitor {
@@ -104,11 +101,7 @@ fn list_entry(
         id: monitor.id,
         generation: monitor.generation,
         paused: monitor.spec.is_paused(),
-        spec: if options.is_default() {
-            monitor.spec.into()
-        } else {
-            Lenient::Unknown(json!(MonitorDefinition::from_parts(monitor.spec, options)))
-        },
+        spec: monitor.spec.into(),
         managed_by: managed_by.into(),
         source,
         load: None,
@@ -124,9 +117,8 @@ pub(super) async fn show(
 ) -> Result<Response, Problem> {
     let monitor = state.store.monitor(&parse_id(&id)?).await?;
     let monitor = monitor.ok_or_else(|| Problem::no_monitor(&id))?;
-    let options = monitor_options::read(&state.store, &monitor.id).await?;
     let monitor = visible(monitor, &caller);
-    monitor_response(&state, StatusCode::OK, monitor, options, None).await
+    monitor_response(&state, StatusCode::OK, monitor, None).await
 }
 
 /// Creates a monitor or replaces its whole spec, so that omitted fields get their defaults. An
@@ -181,8 +173,7 @@ async fn set_paused(state: &AppState, id: &str, is_paused: bool) -> Result<Respo
         }
         result => result?,
     };
-    let options = monitor_options::read(&state.store, &id).await?;
-    let mut response = monitor_response(state, StatusCode::OK, monitor, options, None).await?;
+    let mut response = monitor_response(state, StatusCode::OK, monitor, None).await?;
     if !is_changed {
         response.extensions_mut().insert(Unchanged);
     }
@@ -220,7 +211,7 @@ async fn upsert(
     options: PutOptions<'_>,
     mut spec: MonitorDefinition,
 ) -> Result<Response, Problem> {
-    confine(state, caller, &id, spec.spec_mut()).await?;
+    confine(state, caller, &id, &mut spec).await?;
     let target = Target(id.to_string());
     let applied = state.monitors.registry.put(id, spec, options).await?;
     let dry_run = options.dry_run.then_some(applied.change);
@@ -229,8 +220,7 @@ async fn upsert(
     } else {
         StatusCode::OK
     };
-    let mut response =
-        monitor_response(state, status, applied.monitor, applied.options, dry_run).await?;
+    let mut response = monitor_response(state, status, applied.monitor, dry_run).await?;
     response.extensions_mut().insert(target);
     if options.dry_run || applied.change == PutChange::Unchanged {
         response.extensions_mut().insert(Unchanged);
@@ -242,22 +232,20 @@ async fn monitor_response(
     state: &AppState,
     status: StatusCode,
     monitor: Monitor,
-    options: MonitorOptions,
     dry_run: Option<PutChange>,
 ) -> Result<Response, Problem> {
     let tag = model::header::value(&format!("\"{}\"", monitor.generation));
     let managed_by = registry::managed_by(&state.store, &monitor.id).await?;
     let source = Ownership::read(&state.store, &monitor.id).await?.source;
-    let (load, warnings) =
-        loads_and_warnings(state, &[(&monitor, &options)], |_| false, dry_run.is_some())
-            .await?
-            .pop()
-            .unwrap_or_default();
+    let (load, warnings) = loads_and_warnings(state, &[&monitor], |_| false, dry_run.is_some())
+        .await?
+        .pop()
+        .unwrap_or_default();
     let body = wire::Monitor {
         load,
         warnings: convert::field_errors(warnings),
         dry_run: dry_run.map(Into::into),
-        ..list_entry(monitor, options, managed_by, source)
+        ..list_entry(monitor, managed_by, source)
     };
     let mut response = (status, axum::Json(body)).into_response();
     if let Ok(tag) = tag {

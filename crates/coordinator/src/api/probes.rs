@@ -10,7 +10,7 @@ use http::StatusCode;
 use model::monitor::{FieldError, Timeout};
 use model::period::Period;
 use model::response::is_captured;
-use model::{Monitor, MonitorSpec, Usage, affects_result};
+use model::{Monitor, MonitorDefinition, Usage, affects_result};
 use store::{DynStore, Store as _};
 
 use super::Shared;
@@ -89,7 +89,7 @@ pub(super) async fn run_monitor(
         is_captured(&monitor.spec.labels)
     };
     let is_stored = draft.is_none();
-    let mut definition = assignments.options.definition(&monitor);
+    let mut definition = monitor.spec.clone();
     if let Some(draft) = draft {
         draft.apply_to(&mut definition)?;
     }
@@ -142,7 +142,7 @@ fn no_agent(monitor: &Monitor) -> Problem {
 async fn authorize_target(
     store: &DynStore,
     monitors: &BTreeSet<String>,
-    requested: &MonitorSpec,
+    requested: &MonitorDefinition,
 ) -> Result<(), Problem> {
     for id in monitors.iter().filter_map(|name| name.parse().ok()) {
         let allowed = store.monitor(&id).await?.map(|monitor| monitor.spec);
@@ -155,7 +155,7 @@ async fn authorize_target(
 
 /// Returns whether `requested` reaches nothing that `allowed` does not. SNI and the `Host` header
 /// are compared too, because they select the server behind a shared ingress.
-fn is_same_target(requested: &MonitorSpec, allowed: &MonitorSpec) -> bool {
+fn is_same_target(requested: &MonitorDefinition, allowed: &MonitorDefinition) -> bool {
     let is_host = |name: &String| name.eq_ignore_ascii_case("host");
     requested.url == allowed.url
         && (requested.connect_to.is_empty() || requested.connect_to == allowed.connect_to)
@@ -260,7 +260,7 @@ mod tests {
             let mut spec = json!({ "url": "https://docs.example.com/mcp" });
             let more = more.as_object().cloned().unwrap_or_default();
             spec.as_object_mut().unwrap().extend(more);
-            serde_json::from_value::<MonitorSpec>(spec).unwrap()
+            serde_json::from_value::<MonitorDefinition>(spec).unwrap()
         };
         let plain = spec(json!({}));
         let named = spec(json!({ "sni": "a.example.com", "host_header": "a.example.com" }));

@@ -58,11 +58,6 @@ pub(super) async fn build(
     let flags = present_flags(current.flags, monitor, view.quorum, drift.is_some());
     let credentials = &state.monitors.credentials;
     let summaries = state.monitors.status.summaries();
-    let options = state
-        .scheduling
-        .assignments
-        .options
-        .get(monitor.id.as_str());
     Ok(Status {
         monitor: monitor.id.to_string(),
         generation: monitor.generation,
@@ -102,11 +97,11 @@ pub(super) async fn build(
         network_findings: mark_ignored(state, monitor.id.as_str(), view.network_findings),
         addresses: view.addresses,
         tool_latency: view.tool_latency,
-        widgets: widgets(state, monitor.id.as_str()),
+        widgets: widgets(state, monitor),
         error_results: lenient(summaries.error_results(monitor.id.as_str())),
-        ignore_warnings: lenient(options.ignore_warnings),
-        ignore_tools: options.ignore_tools,
-        ignore_instructions: options.ignore_instructions,
+        ignore_warnings: lenient(monitor.spec.ignore_warnings.clone()),
+        ignore_tools: monitor.spec.ignore_tools.clone(),
+        ignore_instructions: monitor.spec.ignore_instructions,
     })
 }
 
@@ -145,10 +140,13 @@ fn suspected_by(view: &MonitorDetail) -> Option<SuspectedBy> {
     })
 }
 
-fn widgets(state: &AppState, monitor: &str) -> Option<Box<WidgetReport>> {
-    let report = state.monitors.status.summaries().widgets(monitor)?;
-    let options = state.scheduling.assignments.options.get(monitor);
-    Some(Box::new(report.requiring(&options.required_clients)))
+fn widgets(state: &AppState, monitor: &Monitor) -> Option<Box<WidgetReport>> {
+    let report = state
+        .monitors
+        .status
+        .summaries()
+        .widgets(monitor.id.as_str())?;
+    Some(Box::new(report.requiring(&monitor.spec.required_clients)))
 }
 
 /// Adds the flags that can change without a transition.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
+use api_types::Time;
 use api_types::statuses::{ListedStatus, OnlyChecks, StatusList};
-use api_types::{Time, only_checks};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -133,13 +133,8 @@ pub(super) fn parse_cursor(text: &str) -> Result<Arc<str>, &'static str> {
 impl AppState {
     /// Returns where a monitor's probes stop, without reading the store.
     pub(crate) fn only_checks(&self, row: &Row) -> Option<OnlyChecks> {
-        let assignments = &self.scheduling.assignments;
         let id: MonitorId = row.monitor.name.parse().ok()?;
-        only_checks(
-            assignments.checks_only_login(&id),
-            row.monitor.makes_calls,
-            &assignments.options.get(id.as_str()),
-        )
+        self.scheduling.assignments.only_checks(&id)
     }
 }
 

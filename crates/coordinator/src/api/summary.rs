@@ -47,7 +47,7 @@ fn public_name(monitor: &Declaration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::{Monitor, MonitorId, MonitorSpec};
+    use model::{Monitor, MonitorDefinition, MonitorId};
 
     use super::*;
     use crate::status::summaries::Summaries;
@@ -56,7 +56,7 @@ mod tests {
     fn public_name_hides_a_host_derived_from_the_url() {
         let url: model::TargetUrl = "https://mcp.example.com/mcp".parse().unwrap();
         let monitor = |id: MonitorId| {
-            let (summaries, spec) = (Summaries::default(), MonitorSpec::new(url.clone()));
+            let (summaries, spec) = (Summaries::default(), MonitorDefinition::new(url.clone()));
             let monitor = Monitor {
                 id,
                 generation: 1,

@@ -27,9 +27,7 @@ impl Draft {
     /// also changes another part of the probe, such as the destination of the secrets.
     pub(super) fn apply_to(self, stored: &mut MonitorDefinition) -> Result<(), Problem> {
         let mut draft = self.0;
-        draft
-            .keep_secrets(Some(stored.spec()))
-            .map_err(Problem::fields)?;
+        draft.keep_secrets(Some(stored)).map_err(Problem::fields)?;
         let is_host = |name: &&String| name.eq_ignore_ascii_case("host");
         let mut hosts = draft.headers.keys().filter(is_host);
         if let Some(name) = hosts.find(|name| draft.headers.get(*name) != stored.headers.get(*name))
@@ -41,7 +39,14 @@ impl Draft {
         stored.calls.clone_from(&draft.calls);
         stored.headers.clone_from(&draft.headers);
         stored.expect.clone_from(&draft.expect);
-        stored.options.clone_from(&draft.options);
+        stored.login_check = draft.login_check;
+        stored.fail_on_error_result = draft.fail_on_error_result;
+        stored.widgets = draft.widgets;
+        stored.trace_header = draft.trace_header;
+        stored.ignore_warnings.clone_from(&draft.ignore_warnings);
+        stored.required_clients.clone_from(&draft.required_clients);
+        stored.read_resources.clone_from(&draft.read_resources);
+        stored.get_prompts.clone_from(&draft.get_prompts);
         stored.step_timeout = draft.step_timeout;
         stored.call_timeout = draft.call_timeout;
         stored.total_timeout = draft.total_timeout;
@@ -84,7 +89,7 @@ pub(super) async fn run(
         return Err(Problem::no_monitor(&name));
     }
 
-    confine(&state, &caller, &id, draft.spec_mut()).await?;
+    confine(&state, &caller, &id, &mut draft).await?;
     let dry_run = PutOptions {
         dry_run: true,
         keeps_secrets: true,

@@ -102,7 +102,7 @@ fn edit_distance<'a>(wanted: &[char], candidate: &'a str, limit: usize) -> Resul
 #[cfg(test)]
 mod tests {
     use http::StatusCode;
-    use model::{Monitor, MonitorSpec};
+    use model::{Monitor, MonitorDefinition};
 
     use super::*;
     use crate::base::clock::MonotonicClock;
@@ -117,7 +117,7 @@ mod tests {
             let monitor = Monitor {
                 id: name.parse().unwrap(),
                 generation: 1,
-                spec: MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap()),
+                spec: MonitorDefinition::new("https://mcp.example.com/mcp".parse().unwrap()),
             };
             states.set(&monitor, now);
         }

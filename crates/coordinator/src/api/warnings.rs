@@ -3,7 +3,7 @@
 
 use api_types::monitors::Load;
 use model::monitor::FieldError;
-use model::{Monitor, MonitorDefinition, MonitorOptions, Reason};
+use model::{Monitor, Reason};
 use store::StoreError;
 use verdict::{Panel, Witness};
 
@@ -17,7 +17,7 @@ use crate::status::detail::{DetailRequest, MonitorDetail};
 /// Only a dry run can fail. A monitor that `is_new` has no probes, so its replica is not asked.
 pub(super) async fn loads_and_warnings(
     state: &AppState,
-    monitors: &[(&Monitor, &MonitorOptions)],
+    monitors: &[&Monitor],
     is_new: impl Fn(&Monitor) -> bool,
     dry_run: bool,
 ) -> Result<Vec<(Option<Load>, Vec<FieldError>)>, StoreError> {
@@ -29,19 +29,16 @@ pub(super) async fn loads_and_warnings(
     };
     let running = monitors
         .iter()
-        .filter(|(it, _)| !dry_run && !it.spec.is_paused() && !is_new(it));
-    let requests = Vec::from_iter(running.map(|(it, _)| DetailRequest {
+        .filter(|it| !dry_run && !it.spec.is_paused() && !is_new(it));
+    let requests = Vec::from_iter(running.map(|it| DetailRequest {
         monitor: it.id.clone(),
         twin: None,
         with_failures: false,
         is_brief: false,
     }));
     let mut details = state.monitors.status.details(&requests).await.into_iter();
-    let examined = monitors.iter().map(|&(monitor, options)| {
-        let load_with = |agents| {
-            let definition = MonitorDefinition::from_parts(monitor.spec.clone(), options.clone());
-            Some(budgets.preview(&monitor.id, &definition, agents))
-        };
+    let examined = monitors.iter().map(|&monitor| {
+        let load_with = |agents| Some(budgets.preview(&monitor.id, &monitor.spec, agents));
         if monitor.spec.is_paused() {
             return (load_with(0), Vec::new());
         }
@@ -117,7 +114,7 @@ fn collect(
     witnesses: Vec<Witness>,
     watchers: &[Watcher],
 ) -> Vec<Warning> {
-    let spec = &state.scheduling.assignments.options.definition(monitor);
+    let spec = &monitor.spec;
     let members = state.scheduling.assignments.members();
     let independent = Panel::new(witnesses.clone()).usual();
     let mut warnings = Vec::from_iter(selection::warning(spec, &members, !watchers.is_empty()));

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use prost::Message as _;
 use rpc::v1;
 use store::{MemoryStore, Store as _, StoreError};
@@ -38,7 +38,7 @@ async fn ingest_twice(frame: v1::EvidenceFrame) -> Result<(), StoreError> {
     let target = "https://mcp.example.com/mcp".parse().expect("a URL");
     let monitor = "docs".parse().expect("a name");
     store
-        .put_monitor(&monitor, MonitorSpec::new(target))
+        .put_monitor(&monitor, MonitorDefinition::new(target))
         .await?;
     let member = Member {
         agent: "agent".to_owned(),

@@ -8,7 +8,7 @@ use assessment::{Credential, IssuerChange};
 use auth::renewal::Ms;
 use model::credential::CredentialState;
 use model::monitor::Grant;
-use model::{Monitor, MonitorId, MonitorSpec, Reason};
+use model::{Monitor, MonitorDefinition, MonitorId, Reason};
 use verdict::ISSUER_TOLERANCE;
 
 use super::Credentials;
@@ -174,7 +174,7 @@ pub(super) fn is_key(text: &str) -> bool {
 }
 
 /// Returns whether a monitor sends a credential, also in its URL or in a header of any name.
-fn sends_credential(spec: &MonitorSpec) -> bool {
+fn sends_credential(spec: &MonitorDefinition) -> bool {
     let url = spec.url.as_url();
     spec.has_credential()
         || url
@@ -184,7 +184,7 @@ fn sends_credential(spec: &MonitorSpec) -> bool {
         || spec.headers.values().any(|value| is_key(value.expose()))
 }
 
-fn settings_hash(spec: &MonitorSpec) -> u64 {
+fn settings_hash(spec: &MonitorDefinition) -> u64 {
     let mut hasher = DefaultHasher::new();
     (Entry::for_spec(spec).spec_hash, &spec.client_cert).hash(&mut hasher);
     // A server can ask for a credential for only some requests.
@@ -212,7 +212,7 @@ impl Credentials {
         self.lock().log.record_check(id, error, at);
     }
 
-    /// Records an edit outside the spec that can change whether the monitor is refused.
+    /// Records an edit of options that can change whether the monitor is refused.
     pub(crate) fn record_access_edit(&self, id: &MonitorId) {
         let at = unix_ms(telemetry::clock::wall());
         if let Some((_, edit)) = self.lock().log.settings.get_mut(id) {

@@ -1,12 +1,12 @@
 //! The client certificate of a monitor.
 
 use dial::{Identity, IdentityError};
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::monitor::FieldError;
 
 /// Parses a monitor's client certificate and key. Returns `None` if either is missing or the key is
-/// the redaction marker; [`MonitorSpec::problems`] reports those cases.
-pub(super) fn identity(spec: &MonitorSpec) -> Result<Option<Identity>, IdentityError> {
+/// the redaction marker; [`MonitorDefinition::problems`] reports those cases.
+pub(super) fn identity(spec: &MonitorDefinition) -> Result<Option<Identity>, IdentityError> {
     let (Some(certificate), Some(key)) = (&spec.client_cert, &spec.client_key) else {
         return Ok(None);
     };
@@ -17,7 +17,7 @@ pub(super) fn identity(spec: &MonitorSpec) -> Result<Option<Identity>, IdentityE
 }
 
 /// Returns a field error if the client certificate or its key is unusable.
-pub(super) fn problems(spec: &MonitorSpec) -> Vec<FieldError> {
+pub(super) fn problems(spec: &MonitorDefinition) -> Vec<FieldError> {
     let Err(error) = identity(spec) else {
         return Vec::new();
     };
@@ -44,7 +44,7 @@ mod tests {
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     }
 
-    fn spec(certificate: &str, key: &str) -> MonitorSpec {
+    fn spec(certificate: &str, key: &str) -> MonitorDefinition {
         let spec = json!({ "url": "https://x/", "client_cert": certificate, "client_key": key });
         serde_json::from_value(spec).unwrap()
     }

@@ -4,7 +4,7 @@ use auth::renewal::{Access, Record, Refused, Trouble};
 use auth::{LoginEnd, Secret};
 use aws_lc_rs::digest::{SHA256, digest};
 use model::monitor::{Authorization, Secret as SpecSecret};
-use model::{MonitorSpec, Reason};
+use model::{MonitorDefinition, Reason};
 use serde_json::{Value, json};
 
 use super::lapses::Lapses;
@@ -72,7 +72,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Creates an empty entry for a spec.
-    pub(super) fn for_spec(spec: &MonitorSpec) -> Self {
+    pub(super) fn for_spec(spec: &MonitorDefinition) -> Self {
         let authorization = spec.authorization.as_ref().map(Authorization::written);
         let mut inputs = vec![json!(spec.url.to_string()), json!(authorization)];
         // A user who can edit a monitor cannot read its credential, so they must not be able to
@@ -200,7 +200,7 @@ fn read_upstream_failure(json: &Value) -> Option<Trouble> {
 mod tests {
     use super::*;
 
-    fn spec(url: &str, secret: &str) -> MonitorSpec {
+    fn spec(url: &str, secret: &str) -> MonitorDefinition {
         let spec = json!({ "url": url, "authorization": { "grant": "client_credentials",
             "client_id": "c", "client_secret": secret } });
         serde_json::from_value(spec).unwrap()

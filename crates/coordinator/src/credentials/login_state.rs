@@ -3,7 +3,7 @@
 use alerting::Logins;
 use auth::renewal::Ms;
 use model::monitor::Grant;
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 
 use super::access_log::is_key;
 use super::view::ExpirySource;
@@ -15,7 +15,7 @@ use crate::base::sync::copy_in_batches;
 const VERDICT_MARGIN: Ms = 60_000;
 
 /// Returns how long a monitor's verdict may take to reflect a new token.
-pub(super) fn verdict_delay(spec: &MonitorSpec) -> Ms {
+pub(super) fn verdict_delay(spec: &MonitorDefinition) -> Ms {
     2 * spec.interval.duration().as_secs() * 1000 + VERDICT_MARGIN
 }
 
@@ -83,7 +83,7 @@ impl MonitorCredential {
 }
 
 /// Returns a monitor's URL for a command line, unless it may contain a secret or needs quoting.
-pub(crate) fn login_url(spec: &MonitorSpec) -> Option<String> {
+pub(crate) fn login_url(spec: &MonitorDefinition) -> Option<String> {
     let url = spec.url.as_url();
     let is_plain = url
         .as_str()
@@ -104,7 +104,7 @@ mod tests {
             ("https://a.example/0123456789abcdef01234567/mcp", false),
             ("https://a.example/a;b", false),
         ] {
-            let spec = MonitorSpec::new(url.parse().unwrap());
+            let spec = MonitorDefinition::new(url.parse().unwrap());
             assert_eq!(login_url(&spec).as_deref(), is_shown.then_some(url));
         }
     }

@@ -1,6 +1,6 @@
 //! The stored pin of a client's issuer, and the edits of a monitor that it survives.
 
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use serde::{Deserialize, Serialize};
 
 use crate::base::token_hash;
@@ -17,7 +17,7 @@ pub(super) struct StoredPin {
 }
 
 impl StoredPin {
-    pub(super) fn new(issuer: String, spec: &MonitorSpec) -> Self {
+    pub(super) fn new(issuer: String, spec: &MonitorDefinition) -> Self {
         let client = spec.authorization.as_ref();
         let secret = client.and_then(|client| {
             client
@@ -36,7 +36,7 @@ impl StoredPin {
     /// Returns the pin for an edited spec, unless the edit amounts to a new monitor: it names another
     /// origin, or another client with another secret. Both edits require the user to supply the secret.
     /// A rotated secret still belongs to the same issuer.
-    pub(super) fn after_edit(&self, spec: &MonitorSpec) -> Option<Self> {
+    pub(super) fn after_edit(&self, spec: &MonitorDefinition) -> Option<Self> {
         let edited = Self::new(self.issuer.clone(), spec);
         let is_new_client =
             edited.client_id != self.client_id && edited.secret_hash != self.secret_hash;
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn pin_ends_only_with_another_origin_or_another_client() {
-        let spec = |url: &str, id: &str, secret: &str| -> MonitorSpec {
+        let spec = |url: &str, id: &str, secret: &str| -> MonitorDefinition {
             let client =
                 json!({ "grant": "client_credentials", "client_id": id, "client_secret": secret });
             serde_json::from_value(json!({ "url": url, "authorization": client })).unwrap()

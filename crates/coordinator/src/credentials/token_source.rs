@@ -11,7 +11,7 @@ use auth::{
 use dial::{Dialer, Origin};
 use http::HeaderValue;
 use model::monitor::{Authorization, FieldError, Grant};
-use model::{MonitorSpec, Reason, TargetUrl};
+use model::{MonitorDefinition, Reason, TargetUrl};
 
 use super::certificate;
 use super::challenge::challenge;
@@ -170,14 +170,14 @@ async fn obtain(authorizer: &Authorizer, net: &mut Net, now: i64) -> Result<Toke
 /// Returns the HTTP client for one flow. The URLs come from a monitor's spec and not from local
 /// configuration, so the coordinator's address policy applies to both the target and the
 /// authorization server.
-pub(super) fn net(dialer: Dialer, spec: &MonitorSpec, source: &TokenSource) -> Net {
+pub(super) fn net(dialer: Dialer, spec: &MonitorDefinition, source: &TokenSource) -> Net {
     let (dialer, mut home) = route(dialer, spec);
     home.typed = source.configured_urls();
     Net::new(&dialer, home)
 }
 
 /// Returns how a monitor's target is reached.
-pub(super) fn route(dialer: Dialer, spec: &MonitorSpec) -> (Dialer, Home) {
+pub(super) fn route(dialer: Dialer, spec: &MonitorDefinition) -> (Dialer, Home) {
     let roots = spec.ca.as_ref().and_then(|pem| pem.parse().ok());
     let dialer = match roots {
         Some(roots) => dialer.clone().trusting(&roots).unwrap_or(dialer),
@@ -208,7 +208,7 @@ pub(super) fn route(dialer: Dialer, spec: &MonitorSpec) -> (Dialer, Home) {
 /// Requests one token. Also returns the end of a login, if the response states one.
 pub(super) async fn ask(
     dialer: Dialer,
-    spec: &MonitorSpec,
+    spec: &MonitorDefinition,
     source: TokenSource,
     refresh: Option<Secret>,
     now: i64,

@@ -5,7 +5,7 @@ use auth::login::{self, Login, Request};
 use auth::{Challenge, Home, LoginError, Net, Refusal, Remedy, UserTokens, begin_login};
 use dial::Dialer;
 use model::report::AuthStep;
-use model::{Monitor, MonitorSpec, Reason};
+use model::{Monitor, MonitorDefinition, Reason};
 use store::{DynStore, Kind, Store as _, StoreError};
 use url::Url;
 
@@ -128,7 +128,7 @@ impl LoginClient {
     /// does not allow it.
     pub(crate) async fn begin(
         dialer: &LoginDialer,
-        spec: &MonitorSpec,
+        spec: &MonitorDefinition,
         plan: &LoginPlan,
         callback: Option<&str>,
     ) -> Result<(Self, Login), LoginError> {

@@ -5,7 +5,7 @@ use api_types::credential::{self as wire, CredentialStatus};
 use auth::renewal::{Ms, Record, Trouble};
 use model::credential::{CredentialState, ExpiryWarning};
 use model::monitor::Grant;
-use model::{MonitorSpec, Reason};
+use model::{MonitorDefinition, Reason};
 
 use super::certificate;
 use super::lapses::Lapses;
@@ -64,7 +64,7 @@ impl ExpirySource {
 }
 
 /// Returns the expiry times that can be derived from a spec.
-pub(super) fn expiries(spec: &MonitorSpec) -> Vec<Expiry> {
+pub(super) fn expiries(spec: &MonitorDefinition) -> Vec<Expiry> {
     let declared = spec.declared_end().map(|at| Expiry {
         at,
         of: ExpirySource::Declared,
@@ -302,7 +302,7 @@ mod tests {
         // {"alg":"none"}.{"exp":4102444800}. (RFC 7519 §6: unsecured)
         let token = "eyJhbGciOiJub25lIn0.eyJleHAiOjQxMDI0NDQ4MDB9.x";
         let spec = json!({ "url": "https://x/", "headers": { "Authorization": format!("Bearer {token}") } });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         let expected = Expiry {
             at: 4_102_444_800,
             of: ExpirySource::Bearer,

@@ -34,8 +34,9 @@ impl Deploys {
         let clients = self
             .assigner
             .assignments
-            .options
+            .preferences
             .get(monitor.as_str())
+            .tools
             .required_clients;
         if watch.needs_baseline() {
             let baseline = self.read_baseline(monitor, watch, &clients).await?;
@@ -106,7 +107,7 @@ impl Deploys {
             agents: witnesses.iter().map(state).collect(),
             interval: budgets.gate_interval(id).or(budgets.interval(id)),
             is_strict: monitor.is_some_and(|it| it.spec.policy.is_strict()),
-            checks_widgets: assignments.options.get(id.as_str()).widgets
+            checks_widgets: assignments.preferences.get(id.as_str()).widgets
                 && !assignments.checks_only_login(id),
             upgrade_advice: stand_ins.map(|stand_ins| stand_ins.advice().to_string()),
             ..Observation::default()

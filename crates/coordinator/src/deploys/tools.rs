@@ -25,8 +25,11 @@ impl Deploys {
             return Ok(None);
         };
         // Without a warning, nobody approves a change. A new one still rolls back.
-        let options = self.assigner.assignments.options.get(monitor);
-        if since < watch.deployed_ms && options.ignore_warnings.contains(&WarningKind::ToolChanges)
+        let preferences = self.assigner.assignments.preferences.get(monitor);
+        if since < watch.deployed_ms
+            && preferences
+                .ignore_warnings
+                .contains(&WarningKind::ToolChanges)
         {
             return Ok(None);
         }

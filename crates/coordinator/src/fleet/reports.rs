@@ -270,7 +270,7 @@ mod tests {
         let monitor = |generation| Monitor {
             id: "docs".parse().unwrap(),
             generation,
-            spec: model::MonitorSpec::new("https://a/mcp".parse().unwrap()),
+            spec: model::MonitorDefinition::new("https://a/mcp".parse().unwrap()),
         };
         reports.record_rejection("eu-1", &monitor(1), "no HTTP/3".to_owned());
         assert_eq!(reports.rejection("eu-1", &monitor(1)).unwrap(), "no HTTP/3");

@@ -8,7 +8,7 @@ use alerting::{Behind, ToolChange, ToolList};
 use contract::{SAMPLE_INTERVAL_MS, sample_of};
 use incident::Ms;
 use model::contract::{ChangeClass, Drift};
-use model::{MonitorId, MonitorOptions};
+use model::{MonitorId, ToolRules};
 
 use super::Incidents;
 use crate::base::clock::unix_ms;
@@ -43,10 +43,10 @@ struct IgnoredParts {
 }
 
 impl IgnoredParts {
-    fn of(options: &MonitorOptions) -> Self {
+    fn of(rules: &ToolRules) -> Self {
         Self {
-            tools: options.ignore_tools.clone(),
-            instructions: options.ignore_instructions,
+            tools: rules.ignore_tools.clone(),
+            instructions: rules.ignore_instructions,
         }
     }
 }
@@ -94,12 +94,12 @@ fn behind(detail: &MonitorDetail, since: Ms) -> ToolList {
 fn sample_for<'a>(
     tracked: &'a contract::Standing,
     group: &contract::Group<'_>,
-    options: &MonitorOptions,
+    rules: &ToolRules,
     now: Ms,
 ) -> Option<&'a str> {
     let newest = tracked.entry(group.fingerprint?);
     let awaits_copy = newest.is_none_or(|known| known.is_sendable && known.held_bytes == 0);
-    if !awaits_copy || !options.ignores_part_of_contract() {
+    if !awaits_copy || !rules.ignores_part_of_contract() {
         return None;
     }
 
@@ -183,7 +183,7 @@ impl Incidents {
             | ToolList::Changed(_) => None,
         }));
         for (name, class) in &drifting {
-            let ignored = IgnoredParts::of(&self.sources.assignments.options.get(name));
+            let ignored = IgnoredParts::of(&self.sources.assignments.preferences.get(name).tools);
             if previous
                 .get(name)
                 .is_some_and(|old| old.class != *class || old.ignored != ignored)
@@ -205,11 +205,11 @@ impl Incidents {
         let mut details = self.timely_details(&requests).await;
         for (name, class) in drifting {
             let mut description = previous.remove(&name);
-            let options = self.sources.assignments.options.get(&name);
+            let rules = self.sources.assignments.preferences.get(&name).tools;
             if let Some(detail) = details.remove(&name)
-                && let Some(mut list) = self.tool_list(&name, &detail, &options).await
+                && let Some(mut list) = self.tool_list(&name, &detail, &rules).await
             {
-                let ignored = IgnoredParts::of(&options);
+                let ignored = IgnoredParts::of(&rules);
                 // Without an edit, the server has undone the changes that warned.
                 if matches!(list, ToolList::Ignored)
                     && formerly_ignored.get(&name) == Some(&ignored)
@@ -252,7 +252,7 @@ impl Incidents {
         &self,
         name: &str,
         detail: &MonitorDetail,
-        options: &MonitorOptions,
+        rules: &ToolRules,
     ) -> Option<ToolList> {
         let tracked = detail.contract.as_ref()?;
         let mut changed = tracked.groups();
@@ -274,7 +274,7 @@ impl Incidents {
         let pin = tracked.pin().map_or("", |pin| &pin.fingerprint);
         let (mut list, mut behind_since) = (None, None);
         for group in changed {
-            let sample = sample_for(tracked, &group, options, unix_ms(telemetry::clock::wall()));
+            let sample = sample_for(tracked, &group, rules, unix_ms(telemetry::clock::wall()));
             let seen = sample.or(group.fingerprint).unwrap_or_default();
             let (id, comparison) = self
                 .sources
@@ -286,7 +286,7 @@ impl Incidents {
             let would_warn = list.is_some()
                 || sample.is_some()
                 // The comparison has already made such a change cosmetic.
-                || options.ignore_instructions
+                || rules.ignore_instructions
                 || comparison.as_ref().is_some_and(|found| warns(&found.drift));
             let rest = comparison.map(|found| found.unignored);
             let is_serious = rest.as_ref().is_none_or(warns);
@@ -338,31 +338,27 @@ mod tests {
         tracked.handle_sighting("eu-1", sighting, Some(known), at_ms);
     }
 
-    fn sample_at<'a>(
-        tracked: &'a Standing,
-        options: &MonitorOptions,
-        minute: Ms,
-    ) -> Option<&'a str> {
-        sample_for(tracked, &tracked.groups()[0], options, minute * MINUTE)
+    fn sample_at<'a>(tracked: &'a Standing, rules: &ToolRules, minute: Ms) -> Option<&'a str> {
+        sample_for(tracked, &tracked.groups()[0], rules, minute * MINUTE)
     }
 
     #[test]
     fn only_a_recent_sample_of_the_present_drift_stands_in() {
-        let mut options = MonitorOptions::default();
-        options.ignore_tools.push("beta_*".to_owned());
+        let mut rules = ToolRules::default();
+        rules.ignore_tools.push("beta_*".to_owned());
         let mut tracked = Standing::default();
         contract::set_sampled(&mut tracked, true);
         see(&mut tracked, "pin", 0, true);
         see(&mut tracked, "sample", 60, true);
-        assert_eq!(sample_at(&tracked, &options, 60), None);
+        assert_eq!(sample_at(&tracked, &rules, 60), None);
 
         see(&mut tracked, "newest", 61, false);
-        assert_eq!(sample_at(&tracked, &options, 75), Some("sample"));
-        assert_eq!(sample_at(&tracked, &options, 76), None);
-        assert_eq!(sample_at(&tracked, &MonitorOptions::default(), 61), None);
+        assert_eq!(sample_at(&tracked, &rules, 75), Some("sample"));
+        assert_eq!(sample_at(&tracked, &rules, 76), None);
+        assert_eq!(sample_at(&tracked, &ToolRules::default(), 61), None);
 
         see(&mut tracked, "pin", 62, true);
         see(&mut tracked, "later", 63, false);
-        assert_eq!(sample_at(&tracked, &options, 63), None);
+        assert_eq!(sample_at(&tracked, &rules, 63), None);
     }
 }

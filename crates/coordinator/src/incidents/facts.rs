@@ -98,8 +98,8 @@ impl Facts<StoreError> for Lookup<'_> {
         self.service.sources.assignments.monitor_count(agent)
     }
 
-    fn options(&self, name: &str) -> model::MonitorOptions {
-        self.service.sources.assignments.options.get(name)
+    fn preferences(&self, name: &str) -> alerting::Preferences {
+        self.service.sources.assignments.preferences.get(name)
     }
 
     fn rejects_tools(&self, name: &str) -> bool {
@@ -211,13 +211,7 @@ impl Facts<StoreError> for Lookup<'_> {
         }
         let deploys = &self.service.sources.deploys;
         let mut access = deploys.access(&monitor, transition, known).await?;
-        access.pages_on_refusal = self
-            .service
-            .sources
-            .assignments
-            .options
-            .get(name)
-            .page_on_refusal;
+        access.pages_on_refusal = monitor.spec.page_on_refusal;
         let part = self
             .service
             .failing_part(&monitor, transition, &access)

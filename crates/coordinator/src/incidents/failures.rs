@@ -270,7 +270,6 @@ impl Incidents {
         if row.iter().any(|it| it.failure.command.is_empty())
             && let Some(monitor) = self.monitor(&affected.monitor).await?
         {
-            let options = self.sources.assignments.options.get(&affected.monitor);
             let failures = row.iter_mut().map(|it| &mut it.failure);
             for failure in failures.filter(|it| it.command.is_empty()) {
                 // A URI or a prompt's arguments may hold a secret, so a variable stands for them.
@@ -280,7 +279,7 @@ impl Incidents {
                     Some(_) | None => (failure.tool.as_deref(), ""),
                 };
                 failure.command = probe_command(&monitor.spec, tool) + read;
-                if tool.is_some() && options.always_fails_on_error_result() {
+                if tool.is_some() && monitor.spec.always_fails_on_error_result() {
                     failure.command += " --fail-on-error-result";
                 }
             }

@@ -55,9 +55,13 @@ impl Collector<'_> {
 
     fn widgets(&mut self, sources: &Sources) -> BTreeMap<String, WidgetCheck> {
         let assignments = &sources.assignments;
-        let checked = BTreeSet::from_iter(assignments.options.names(|options| options.widgets));
+        let checked = BTreeSet::from_iter(
+            assignments
+                .preferences
+                .names(|preferences| preferences.widgets),
+        );
         let judged = |name: &str, report: WidgetReport| {
-            report.requiring(&assignments.options.get(name).required_clients)
+            report.requiring(&assignments.preferences.get(name).tools.required_clients)
         };
         let broken = checked.iter().filter(|name| {
             let report = self.summaries.widgets(name);
@@ -175,7 +179,7 @@ mod tests {
             let monitor = model::Monitor {
                 id: format!("m{number}").parse().unwrap(),
                 generation: 1,
-                spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
+                spec: model::MonitorDefinition::new("https://mcp.example.com/".parse().unwrap()),
             };
             summaries.declare(&monitor, 0);
             let days = [15, 13, 60, 60, 60, 3, 1, 13, 13]

@@ -56,7 +56,7 @@ impl Incidents {
 
 impl IncidentSource for Incidents {
     fn display_name(&self, monitor: &str) -> Option<String> {
-        self.sources.assignments.options.display_name(monitor)
+        self.sources.assignments.preferences.display_name(monitor)
     }
 
     fn incidents(&self, ids: Vec<u64>) -> BoxFuture<'_, Result<IncidentStates, StoreError>> {

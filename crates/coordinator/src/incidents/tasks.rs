@@ -165,7 +165,10 @@ impl Incidents {
         scan.findings.add_slos(sources.slos.alerts(), now);
         scan.findings.troubled = sources.credentials.troubled(now);
         scan.findings.logins = sources.credentials.logins(now);
-        let mut chosen = sources.assignments.options.names(|it| it.page_on_refusal);
+        let mut chosen = sources
+            .assignments
+            .preferences
+            .names(|it| it.page_on_refusal);
         let summary = |name: &str| sources.status.summaries().get(name).map(|it| it.summary);
         chosen.retain(|name| summary(name).is_some_and(|it| is_refusal(it.verdict)));
         scan.findings.troubled.extend(chosen);

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use alerting::{Findings, UnreadableRow};
 use incident::Subject;
-use store::{Collection, DynStore, Kind, Store as _, StoreError};
+use store::{Collection, DynStore, Kind, Store as _, StoreError, monitor_rows};
 use tokio::time::Instant;
 
 use super::Incidents;
 use crate::access::keys::KeyRecord;
-use crate::base::monitor_options::OPTIONS;
 use crate::base::table::Entries;
 use crate::identity::roster;
 use crate::monitors::ownership::OWNERSHIP;
@@ -43,7 +42,7 @@ impl Definition {
     /// Returns the collection, and the text that precedes the name in an entry's ID.
     fn location(self) -> (Collection, String) {
         match self {
-            Self::Options => (OPTIONS.collection(), String::new()),
+            Self::Options => (monitor_rows::OPTIONS, String::new()),
             Self::Ownership => (OWNERSHIP.collection(), String::new()),
             Self::Agent => (Kind::Agent.into(), String::new()),
             Self::Key => (Kind::ApiKey.into(), String::new()),
@@ -53,7 +52,7 @@ impl Definition {
 
     fn is_readable(self, row: &[u8]) -> bool {
         match self {
-            Self::Options => OPTIONS.is_readable(row),
+            Self::Options => monitor_rows::are_options_readable(row),
             Self::Ownership => OWNERSHIP.is_readable(row),
             Self::Agent => roster::is_readable(row),
             Self::Key => KeyRecord::decode(row).is_ok(),

@@ -17,7 +17,7 @@ use contract::{Lock, NotPinned, Surface, is_sampled, set_sampled};
 use futures_util::future::BoxFuture;
 use model::contract::ChangeClass;
 use model::monitor::{ContractPin, FieldError};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use serde::{Deserialize, Serialize};
 use store::{DynStore, Store as _, StoreError};
 use tokio::time::Instant;
@@ -76,7 +76,7 @@ impl Approvals for Contracts {
 }
 
 /// Validates the lock file that a spec pins, if any. The field's type is checked elsewhere.
-pub(crate) fn problem(spec: &MonitorSpec) -> Option<FieldError> {
+pub(crate) fn problem(spec: &MonitorDefinition) -> Option<FieldError> {
     let pin = spec.contract.pin.as_ref()?;
     let detail = match parse_lock(pin)? {
         Ok(lock) if lock.surface.is_packable() => return None,
@@ -260,7 +260,7 @@ impl Contracts {
         }) {
             self.store_pinned_tool_list(&id).await?;
         }
-        let needs_samples = reviewer.options(monitor).await?.ignores_part_of_contract();
+        let needs_samples = reviewer.rules(monitor).await?.ignores_part_of_contract();
         if needs_samples != is_sampled(&contract_state) {
             self.states
                 .change_contract(monitor, |tracked| set_sampled(tracked, needs_samples));

@@ -10,7 +10,6 @@ use store::{Collection, DynStore, Kind, Store as _, StoreError, Transaction};
 use super::maintenance::plans::PLANS;
 use super::ownership::OWNERSHIP;
 use super::registry::Registry;
-use crate::base::monitor_options::OPTIONS;
 use crate::base::table::Entries;
 
 /// The collections whose entries have a monitor's name as their ID. A collection that is listed
@@ -23,7 +22,7 @@ const COLLECTIONS: [Collection; 10] = [
     Collection::Builtin(Kind::Managed),
     Collection::Builtin(Kind::Trace),
     Collection::Builtin(Kind::Wall),
-    OPTIONS.collection(),
+    store::monitor_rows::OPTIONS,
     OWNERSHIP.collection(),
     PLANS.collection(),
 ];

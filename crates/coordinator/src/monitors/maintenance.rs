@@ -371,7 +371,7 @@ impl Maintenance {
 
 #[cfg(test)]
 mod tests {
-    use model::MonitorSpec;
+    use model::MonitorDefinition;
 
     use super::*;
 
@@ -402,7 +402,7 @@ mod tests {
     /// A host's clock can be hours ahead until it is synchronised.
     #[test]
     fn reevaluates_windows_when_the_clock_is_set_back() {
-        let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         let daily = r#"{"cron":"0 3 * * *","for":"1h"}"#;
         let once = r#"{"from":"2026-12-24T03:00:00Z","until":"2026-12-24T04:00:00Z"}"#;
         for window in [daily, once] {

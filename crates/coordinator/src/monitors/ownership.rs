@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 
 use api_types::monitors::ManagedBy;
-use model::{Monitor, MonitorId, MonitorOptions};
+use model::{Monitor, MonitorId};
 use serde::{Deserialize, Serialize};
 use store::{Collection, DynStore, Kind, Store as _, StoreError};
 
-use crate::base::monitor_options::OPTIONS;
 use crate::base::table::{Entries, OnCorrupt, Table};
 
 /// The stored records, by monitor ID. A monitor with the default values has no record.
@@ -30,16 +29,15 @@ impl Ownership {
     }
 }
 
-/// Returns up to `limit` monitors with IDs above `after`, each with its options, what manages it and its source.
+/// Returns up to `limit` monitors with IDs above `after`, each with what manages it and its source.
 pub(crate) async fn page(
     store: &DynStore,
     after: Option<&MonitorId>,
     limit: usize,
-) -> Result<Vec<(Monitor, MonitorOptions, ManagedBy, Option<String>)>, StoreError> {
+) -> Result<Vec<(Monitor, ManagedBy, Option<String>)>, StoreError> {
     let monitors = store.monitors_page(after, limit).await?;
     let marks = entries_of(store, Kind::Managed.into(), after, &monitors).await?;
     let records = entries_of(store, OWNERSHIP.collection(), after, &monitors).await?;
-    let options = entries_of(store, OPTIONS.collection(), after, &monitors).await?;
     let page = monitors.into_iter().map(|monitor| {
         let managed_by = if marks.contains_key(monitor.id.as_str()) {
             ManagedBy::File
@@ -50,16 +48,7 @@ pub(crate) async fn page(
         let record = record.map_or(Ok(None), |bytes| {
             OWNERSHIP.decode(monitor.id.as_str(), bytes)
         })?;
-        let id = monitor.id.as_str();
-        let options = options
-            .get(id)
-            .map_or(Ok(None), |it| OPTIONS.decode(id, it))?;
-        Ok((
-            monitor,
-            options.unwrap_or_default(),
-            managed_by,
-            record.and_then(|record| record.source),
-        ))
+        Ok((monitor, managed_by, record.and_then(|record| record.source)))
     });
     page.collect()
 }

@@ -171,12 +171,12 @@ impl Registry {
         &self,
         wanted: &'a [(MonitorId, MonitorDefinition)],
     ) -> Result<Vec<&'a (MonitorId, MonitorDefinition)>, StoreError> {
-        let (mut outdated, options) = (Vec::new(), &self.assigner.assignments.options);
+        let mut outdated = Vec::new();
         for page in wanted.chunks(PAGE_SIZE) {
             let ids = Vec::from_iter(page.iter().map(|(id, _)| id.clone()));
             for (entry, stored) in page.iter().zip(self.store.read_monitors(&ids).await?) {
                 let applied = stored.filter(|it| self.is_applied(it));
-                if applied.is_none_or(|it| options.definition(&it) != normalised(&entry.1)) {
+                if applied.is_none_or(|monitor| monitor.spec != normalised(&entry.1)) {
                     outdated.push(entry);
                 }
             }
@@ -200,6 +200,7 @@ impl Registry {
                 id: id.clone(),
                 before,
                 definition: normalised(spec),
+                is_whole: true,
                 ownership: Ownership::default(),
                 is_from_file: true,
                 call: None,

@@ -7,14 +7,14 @@ pub(crate) mod selection;
 
 use api_types::Unwatched;
 use model::monitor::{FieldError, OutageRule};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use verdict::{Panel, Weakness, Witness};
 
 use crate::monitors::maintenance;
 
 /// Returns the errors in a monitor's maintenance windows and `twin` that basic field validation
 /// does not find. A twin is a second monitor that probes the same server from inside its network.
-pub(crate) fn problems(id: &MonitorId, spec: &MonitorSpec) -> Vec<FieldError> {
+pub(crate) fn problems(id: &MonitorId, spec: &MonitorDefinition) -> Vec<FieldError> {
     let mut problems = maintenance::problems(&spec.maintenance);
     if spec.twin.as_ref() == Some(id) {
         let detail = "a monitor cannot be its own twin; name the monitor that probes the same \
@@ -104,7 +104,11 @@ fn list<T: AsRef<str>>(names: impl IntoIterator<Item = T>) -> String {
 
 /// Returns the warnings for a monitor that is assigned `agents`. `has_twin` is whether the monitor
 /// named by its `twin` exists.
-pub(crate) fn for_spec(spec: &MonitorSpec, agents: Vec<Witness>, has_twin: bool) -> Vec<Warning> {
+pub(crate) fn for_spec(
+    spec: &MonitorDefinition,
+    agents: Vec<Witness>,
+    has_twin: bool,
+) -> Vec<Warning> {
     let mut warnings = Vec::from_iter(spec.warnings().into_iter().map(Warning::from));
     warnings.extend(quorum_warning(spec, &Panel::new(agents)));
     if let Some(twin) = spec.twin.as_ref().filter(|_| !has_twin) {
@@ -119,7 +123,7 @@ pub(crate) fn for_spec(spec: &MonitorSpec, agents: Vec<Witness>, has_twin: bool)
 
 /// Returns a warning if the assigned agents can never reach the monitor's quorum, which makes its
 /// verdicts weak or, if it is strict, impossible.
-fn quorum_warning(spec: &MonitorSpec, panel: &Panel) -> Option<Warning> {
+fn quorum_warning(spec: &MonitorDefinition, panel: &Panel) -> Option<Warning> {
     let warning = |kind, detail| Some(Warning::new("/policy/quorum", detail, kind));
     let configured = spec.policy.quorum;
     let count = u32::try_from(panel.witnesses().len()).unwrap_or(u32::MAX);
@@ -200,7 +204,7 @@ mod tests {
 
     fn warnings(policy: &str, locations: &[(&str, &str)]) -> Vec<String> {
         let spec = format!(r#"{{"url":"https://x/mcp","policy":{policy}}}"#);
-        let spec: MonitorSpec = serde_json::from_str(&spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_str(&spec).unwrap();
         let agents = locations
             .iter()
             .enumerate()

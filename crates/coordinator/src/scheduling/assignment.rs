@@ -6,6 +6,7 @@
 
 mod batch;
 mod members;
+mod preferences;
 mod restore;
 mod stand_ins;
 mod stored;
@@ -14,7 +15,8 @@ mod table;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Monitor, MonitorId, MonitorOptions};
+use alerting::Preferences;
+use model::{Monitor, MonitorId};
 use parking_lot::Mutex;
 use store::{DynStore, Store as _, StoreError};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -115,8 +117,7 @@ impl Assigner {
         let shortest = idle.unwrap_or_default() + Duration::from_secs(1);
         let interval = interval.map(|interval| interval.max(shortest));
         self.budgets.request_gate_interval(id, interval);
-        let options = self.assignments.options.get(id.as_str());
-        if options.always_checks_login() || options.widgets {
+        if monitor.spec.always_checks_login() || monitor.spec.widgets {
             // Agents must learn of the gate even if their interval stays the same.
             self.assignments.touch(id);
         }
@@ -135,7 +136,7 @@ impl Assigner {
     pub(crate) fn preview(&self, monitor: &Monitor, members: &Members) -> Vec<Witness> {
         let current = self.assignments.watchers(&monitor.id).unwrap_or_default();
         let limit = usize::try_from(monitor.spec.max_agents).unwrap_or(usize::MAX);
-        let pool = members.pool(&Selector::of(&self.assignments.options.definition(monitor)));
+        let pool = members.pool(&Selector::of(&monitor.spec));
         members.witnesses(&pool.assign(monitor.id.as_str(), &current, limit))
     }
 
@@ -144,8 +145,8 @@ impl Assigner {
         self.placement.send(Update::Remove(monitor.clone()));
         self.assignments.remove(monitor);
         self.assignments
-            .options
-            .set(monitor, MonitorOptions::default());
+            .preferences
+            .set(monitor, Preferences::default());
         self.budgets.remove(monitor);
         self.publish_intervals(self.budgets.recompute());
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::monitor::WarningKind;
-use model::{Monitor, MonitorId, MonitorOptions, MonitorSpec, Step};
+use model::{Monitor, MonitorDefinition, MonitorId, Step};
 use parking_lot::Mutex;
 use rpc::v1;
 use serde::{Deserialize, Serialize};
@@ -79,13 +79,14 @@ pub(crate) enum Update {
 
 impl Update {
     /// Creates the update for a monitor that was created or changed.
-    pub(crate) fn spec(monitor: Monitor, options: &MonitorOptions) -> Self {
+    pub(crate) fn spec(monitor: Monitor) -> Self {
+        let spec = &monitor.spec;
         Self::Spec(Box::new(PlacedMonitor {
-            work: Work::of(&monitor.spec, options),
+            work: Work::of(spec),
+            requires_public_ipv4: spec.requires_public_ipv4(),
+            skips_address_checks: !spec.address_checks,
+            ignores_slowness: spec.ignore_warnings.contains(&WarningKind::SlowServer),
             monitor,
-            requires_public_ipv4: options.requires_public_ipv4(),
-            skips_address_checks: !options.address_checks,
-            ignores_slowness: options.ignore_warnings.contains(&WarningKind::SlowServer),
         }))
     }
 
@@ -112,7 +113,7 @@ impl Update {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(from = "PlacedFields")]
 pub(crate) struct PlacedMonitor {
-    #[serde(flatten)]
+    #[serde(flatten, serialize_with = "without_options")]
     pub(crate) monitor: Monitor,
     requires_public_ipv4: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -134,11 +135,20 @@ impl PlacedMonitor {
     }
 }
 
+/// Omits the options from the spec, where a replica of 0.10.0 would reject them.
+fn without_options<S: serde::Serializer>(monitor: &Monitor, out: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serde_json::json!(monitor);
+    if let Some(spec) = fields["spec"].as_object_mut() {
+        spec.retain(|name, _| !model::monitor::OPTIONS.contains(&name.as_str()));
+    }
+    fields.serialize(out)
+}
+
 #[derive(Deserialize)]
 struct PlacedFields {
     id: MonitorId,
     generation: u64,
-    spec: MonitorSpec,
+    spec: MonitorDefinition,
     requires_public_ipv4: bool,
     #[serde(default)]
     skips_address_checks: bool,
@@ -373,8 +383,8 @@ mod tests {
 
     #[test]
     fn a_spec_is_sent_with_the_options_that_the_evaluator_needs() {
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
-        let monitor = Monitor {
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
+        let mut monitor = Monitor {
             id: "docs".parse().unwrap(),
             generation: 3,
             spec,
@@ -385,10 +395,10 @@ mod tests {
         };
         let mut sent = json!({ "Spec": monitor });
         for (client, expected) in [("claude", true), ("vscode", false)] {
-            let options = serde_json::from_value(json!({ "required_clients": [client] })).unwrap();
+            monitor.spec.required_clients = [client.parse().unwrap()].into();
             sent["Spec"]["requires_public_ipv4"] = json!(expected);
-            sent["Spec"]["work"] = json!(Work::of(&monitor.spec, &options));
-            assert_eq!(json!(Update::spec(monitor.clone(), &options)), sent);
+            sent["Spec"]["work"] = json!(Work::of(&monitor.spec));
+            assert_eq!(json!(Update::spec(monitor.clone())), sent);
             assert_eq!(is_required(&sent), expected);
         }
     }

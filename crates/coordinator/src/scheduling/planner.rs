@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api_types::only_checks;
+use api_types::statuses::OnlyChecks;
 use model::{MonitorDefinition, MonitorId};
 use prost::Message as _;
 use rpc::{encode_probe, v1};
@@ -12,6 +14,7 @@ use store::{DynStore, Store as _, StoreError};
 use crate::base::gate_slots;
 use crate::scheduling::assignment::{Assignments, Scheduled, Selector};
 use crate::scheduling::request_budget::RequestBudgets;
+use crate::status::monitor_states::options_hash;
 
 /// Monitors that cannot be sent to an agent yet, because a required store write failed.
 #[derive(Debug, Default)]
@@ -30,7 +33,9 @@ pub(crate) struct Definition {
     /// The configured interval.
     pub(super) interval: Duration,
     pub(super) has_credential: bool,
-    pub(super) checks_only_login: bool,
+    pub(super) only_checks: Option<OnlyChecks>,
+    /// See [`options_hash`].
+    pub(super) options_hash: u64,
     hosting: Box<str>,
     /// The encoded [`v1::ProbeSpec`], which is much smaller than the decoded one.
     probe: Box<[u8]>,
@@ -47,7 +52,8 @@ impl Definition {
             max_agents: if spec.is_paused() { 0 } else { max_agents },
             interval: spec.interval.duration(),
             has_credential: spec.has_credential(),
-            checks_only_login: spec.checks_only_login(),
+            only_checks: only_checks(spec),
+            options_hash: options_hash(spec),
             hosting: hosting.to_ascii_lowercase().into(),
             probe: encode_probe(spec).encode_to_vec().into(),
         }

@@ -72,7 +72,7 @@ use crate::fleet::connections::Identity;
 use crate::fleet::regions::RegionFilter;
 use crate::status::operations::Operations;
 use crate::status::summaries::Summaries;
-pub(crate) use evaluation::probe_hash;
+pub(crate) use evaluation::{options_hash, probe_hash};
 
 /// The origin and timing of a record that is being applied.
 #[derive(Debug)]

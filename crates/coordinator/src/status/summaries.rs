@@ -15,7 +15,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use alerting::{ExpiryCheck, NetworkState, ResultState};
-use api_types::makes_calls;
 use model::contract::ChangeClass;
 use model::verdict::Verdict;
 use model::{ErrorResult, Monitor, MonitorId, UrlSecrets, WidgetReport};
@@ -125,8 +124,6 @@ pub(crate) struct Declaration {
     pub(crate) url_secrets: Option<Arc<UrlSecrets>>,
     /// Whether the name was derived from the URL, and so contains the host.
     pub(crate) is_named_after_url: bool,
-    /// See [`api_types::makes_calls`].
-    pub(crate) makes_calls: bool,
     shard: u16,
     pub(crate) expiry_check: ExpiryCheck,
 }
@@ -195,7 +192,6 @@ impl Summaries {
             url: spec.url.to_string().into(),
             url_secrets: (!url_secrets.is_empty()).then(|| Arc::new(url_secrets)),
             is_named_after_url: monitor.id == MonitorId::of_url(&spec.url),
-            makes_calls: makes_calls(spec),
             shard: monitor.id.shard(),
             expiry_check: ExpiryCheck::of(spec),
         };

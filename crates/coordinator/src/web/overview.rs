@@ -277,7 +277,7 @@ mod tests {
             let monitor = model::Monitor {
                 id: format!("m{number}").parse().unwrap(),
                 generation: 1,
-                spec: model::MonitorSpec::new("https://mcp.example.com/".parse().unwrap()),
+                spec: model::MonitorDefinition::new("https://mcp.example.com/".parse().unwrap()),
             };
             summaries.declare(&monitor, 0);
             let summary = Summary {

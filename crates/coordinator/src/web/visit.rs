@@ -113,7 +113,7 @@ impl Visit {
         self.state()
             .scheduling
             .assignments
-            .options
+            .preferences
             .display_name(monitor)
     }
 

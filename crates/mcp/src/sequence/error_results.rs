@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::expect::Assertion;
-use model::{CheckId, Checked, MonitorOptions, Reason, demands_content, quote_result};
+use model::{CheckId, Checked, MonitorDefinition, Reason, demands_content, quote_result};
 
 use super::Sequence;
 use crate::Findings;
@@ -27,10 +27,10 @@ pub enum ErrorRule {
 impl ErrorRule {
     /// Returns the rule that a monitor asks for.
     #[must_use]
-    pub fn of(options: &MonitorOptions) -> Self {
-        if options.always_fails_on_error_result() {
+    pub fn of(definition: &MonitorDefinition) -> Self {
+        if definition.always_fails_on_error_result() {
             Self::Always
-        } else if options.watches_results() {
+        } else if definition.watches_results() {
             Self::Unexcused
         } else {
             Self::Never

@@ -1,9 +1,9 @@
 //! Reads named resources and gets named prompts.
 //!
-//! [`Step`] cannot gain a variant, so each request is one more step of its list's kind. Its report
-//! names the item, as that of a tool call does.
+//! Each request is one more step of its list's kind, under which rollups and metrics count it. Its
+//! report names the item, as that of a tool call does.
 
-use model::{CheckId, ListKind, MonitorOptions, Reason, Step};
+use model::{CheckId, ListKind, MonitorDefinition, Reason, Step};
 use serde_json::{Map, Value, json};
 
 use super::Sequence;
@@ -23,9 +23,12 @@ pub struct Read {
 impl Read {
     /// Returns a monitor's requests, in the order of their steps.
     #[must_use]
-    pub fn all(options: &MonitorOptions) -> Vec<Self> {
-        let resources = options.read_resources.iter().map(|uri| Self::resource(uri));
-        let prompts = options.get_prompts.iter().map(|it| {
+    pub fn all(definition: &MonitorDefinition) -> Vec<Self> {
+        let resources = definition
+            .read_resources
+            .iter()
+            .map(|uri| Self::resource(uri));
+        let prompts = definition.get_prompts.iter().map(|it| {
             let params = json!({ "name": it.name, "arguments": it.arguments });
             Self {
                 list: ListKind::Prompts,

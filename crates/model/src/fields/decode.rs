@@ -150,7 +150,7 @@ impl<'de> Deserializer<'de> for Node {
         visitor: V,
     ) -> Result<V::Value, Error> {
         if let Self::Map(mut map) = self {
-            if name == "MonitorSpec" {
+            if name == "MonitorDefinition" {
                 store_capture_as_label(&mut map)?;
             }
             return visitor.visit_map(Members::new(map, true));

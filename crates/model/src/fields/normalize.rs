@@ -67,8 +67,8 @@ pub(crate) fn normalize(fields: &mut Map) {
     }
 }
 
-/// Replaces a monitor's `capture_response` with the label of that name. A spec cannot gain a field,
-/// and every release stores, compares and exports labels.
+/// Replaces a monitor's `capture_response` with the label of that name. The manual documents both
+/// spellings, and the label is the one that is stored.
 pub(super) fn store_capture_as_label(fields: &mut Map) -> Result<(), Error> {
     let Some(value) = fields.remove(CAPTURE_RESPONSE) else {
         return Ok(());

@@ -1,9 +1,9 @@
 use serde_json::json;
 
 use super::*;
-use crate::MonitorSpec;
+use crate::MonitorDefinition;
 
-fn body(fields: &str) -> Result<MonitorSpec, String> {
+fn body(fields: &str) -> Result<MonitorDefinition, String> {
     let body = format!("{{\"url\": \"https://a/mcp\", {fields}}}");
     read_body(body.as_bytes()).map_err(|error| error.to_string())
 }
@@ -78,7 +78,7 @@ fn values_that_plain_serde_accepts_keep_their_meaning() {
             "expect": {"assert": [{"path": "$.a", "contains": "\u{a0}"}, {"path": "$.b", "equals": null}]},
         }],
     });
-    let expected: MonitorSpec = serde_json::from_value(spec.clone()).unwrap();
+    let expected: MonitorDefinition = serde_json::from_value(spec.clone()).unwrap();
     assert_eq!(
         read_body(spec.to_string().as_bytes()).as_ref(),
         Ok(&expected)
@@ -135,7 +135,7 @@ fn errors_give_the_path_and_the_fix() {
 /// Puts each kind of value into each field that the schema lists.
 #[test]
 fn no_error_names_a_rust_type() {
-    let schema = schemars::schema_for!(MonitorSpec);
+    let schema = schemars::schema_for!(MonitorDefinition);
     for field in schema
         .get("properties")
         .unwrap()
@@ -171,7 +171,7 @@ fn no_error_names_a_rust_type() {
 fn excessive_nesting_is_a_syntax_error_only_where_nesting_is_allowed() {
     let deep = "[".repeat(200);
     let is_syntax = |body: String| {
-        read_body::<MonitorSpec>(body.as_bytes())
+        read_body::<MonitorDefinition>(body.as_bytes())
             .unwrap_err()
             .is_syntax()
     };
@@ -184,7 +184,7 @@ fn excessive_nesting_is_a_syntax_error_only_where_nesting_is_allowed() {
 #[test]
 fn a_fraction_whose_spelling_is_lost_is_not_guessed() {
     let spec = json!({"url": "https://a/", "labels": {"version": 1.10}});
-    let error = read::<MonitorSpec>(spec).unwrap_err().to_string();
+    let error = read::<MonitorDefinition>(spec).unwrap_err().to_string();
     assert_eq!(
         error,
         "/labels/version: must be text; put the number in quotes"

@@ -15,7 +15,7 @@ fn variable(name: &str) -> Option<String> {
     }
 }
 
-fn read(text: &str, format: Format) -> Result<MonitorFile, String> {
+fn read(text: &str, format: Format) -> Result<DefinitionFile, String> {
     let source = Source {
         name: "file",
         text,
@@ -80,7 +80,7 @@ fn monitors_can_be_a_map_keyed_by_name() {
     assert_eq!(read(yaml, Format::Yaml), Ok(toml));
     assert_eq!(
         read("monitors: []", Format::Yaml),
-        Ok(MonitorFile::default())
+        Ok(DefinitionFile::default())
     );
 }
 
@@ -432,7 +432,7 @@ proptest! {
             "url": "https://a/mcp", "interval": format!("{interval}s"), "max_agents": agents,
             "headers": {"a": header}, "labels": {label.clone(): label},
         });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         let file = serde_json::json!({ "monitors": { "a": spec.written() } }).to_string();
         // JSON is also valid YAML.
         for format in [Format::Json, Format::Yaml] {

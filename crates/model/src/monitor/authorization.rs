@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use url::{Host, Url};
 
-use super::{FieldError, MonitorSpec, Secret};
+use super::{FieldError, MonitorDefinition, Secret};
 use crate::report::ClientAuthentication;
 
 /// Maximum length of a client ID, scope or URL.
@@ -231,7 +231,7 @@ impl Authorization {
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns whether the monitor has a credential: OAuth settings, a client certificate, or a
     /// header that [holds one](crate::header::holds_credential).
     #[must_use]
@@ -299,7 +299,7 @@ mod tests {
 
     fn pointers(url: &str, authorization: &Value) -> Vec<String> {
         let spec = json!({ "url": url, "authorization": authorization });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         let problems = spec.problems().into_iter();
         problems.map(|problem| problem.pointer).collect()
     }
@@ -387,7 +387,7 @@ mod tests {
         assert_eq!(pointers("http://x/mcp", &grant), ["/authorization"]);
         let both = json!({ "url": "https://x/", "headers": { "Authorization": "Bearer x" },
             "authorization": grant, "credential_expires_at": "soon" });
-        let both: MonitorSpec = serde_json::from_value(both).unwrap();
+        let both: MonitorDefinition = serde_json::from_value(both).unwrap();
         let pointers: Vec<String> = both.problems().into_iter().map(|p| p.pointer).collect();
         assert_eq!(
             pointers,
@@ -419,7 +419,7 @@ mod tests {
             ("accept-language", false),
         ] {
             let spec = json!({ "url": "https://x/", "headers": { header: "v" } });
-            let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+            let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
             assert_eq!(spec.has_credential(), is_credential, "{header}");
         }
     }
@@ -428,7 +428,7 @@ mod tests {
     fn placeholder_is_rejected_only_in_credential_headers() {
         let headers = json!({ "X-Api-Key": "YOUR_API_KEY", "x-stage": "example" });
         let spec = json!({ "url": "https://x/", "headers": headers });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         let problems: Vec<String> = spec.problems().into_iter().map(|p| p.pointer).collect();
         assert_eq!(problems, ["/headers/X-Api-Key"]);
     }
@@ -437,7 +437,7 @@ mod tests {
     fn credential_expiry_must_be_a_timestamp() {
         let spec = |end: &str| {
             let spec = json!({ "url": "https://x/", "credential_expires_at": end });
-            serde_json::from_value::<MonitorSpec>(spec).unwrap()
+            serde_json::from_value::<MonitorDefinition>(spec).unwrap()
         };
         assert_eq!(spec("1970-01-02T00:00:00Z").declared_end(), Some(86_400));
         assert_eq!(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::secret::HIDDEN;
-use super::{CallSpec, FieldError, MonitorSpec};
+use super::{CallSpec, FieldError, MonitorDefinition};
 use crate::argument_secrets::located_secrets;
 
 /// A credential in the arguments or answers of a call.
@@ -59,7 +59,7 @@ fn other_arguments(call: &CallSpec) -> Map<String, Value> {
     call.arguments
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns the credentials in the arguments and answers of the calls.
     #[must_use]
     pub fn call_secrets(&self) -> Vec<CallSecret<'_>> {
@@ -123,7 +123,7 @@ mod tests {
 
     use super::*;
 
-    fn spec(url: &str, calls: &[(&str, &str)]) -> MonitorSpec {
+    fn spec(url: &str, calls: &[(&str, &str)]) -> MonitorDefinition {
         let calls = calls.iter().map(|(tool, secret)| {
             json!({ "name": tool, "arguments": { "login": [{ "password": secret }], "q": "a" },
                 "answers": { "1": { "action": "accept", "content": { "token": secret } } } })

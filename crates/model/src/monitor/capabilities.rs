@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{MonitorDefinition, MonitorOptions};
+use super::{MonitorDefinition, OPTIONS};
 use crate::expect::Assertion;
 
 /// Returns the fields that an agent of this release reports as known.
 pub fn agent_capabilities() -> impl Iterator<Item = &'static str> {
-    let options = MonitorOptions::NAMES.iter().copied();
-    options.chain(Assertion::ANNOUNCED_FIELDS)
+    OPTIONS.iter().copied().chain(Assertion::ANNOUNCED_FIELDS)
 }
 
 /// Returns those of the [`agent_capabilities`] that a monitor's probes use.
@@ -26,7 +25,7 @@ pub fn required_capabilities(definition: &MonitorDefinition) -> BTreeSet<String>
         .chain(of_health)
         .flat_map(Assertion::announced_fields);
 
-    let options = definition.options.for_probe().into_iter();
+    let options = definition.probe_options().into_iter();
     let options = options.map(|(name, _)| name);
     options.chain(fields.map(str::to_owned)).collect()
 }

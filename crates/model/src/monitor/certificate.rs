@@ -1,11 +1,11 @@
 //! Validates a spec's client certificate and key as text, without parsing them.
 
-use super::{FieldError, MonitorSpec};
+use super::{FieldError, MonitorDefinition};
 
 /// Maximum size of the certificate and of the key. Both are sent to agents with the schedule.
 const MAX_BYTES: usize = 16 << 10;
 
-impl MonitorSpec {
+impl MonitorDefinition {
     pub(super) fn certificate_problems(&self, problems: &mut Vec<FieldError>) {
         let mut problem = |pointer: &str, detail: &str| {
             problems.push(FieldError::new(pointer, detail));
@@ -97,7 +97,7 @@ mod tests {
             let mut spec = json!({ "url": "https://x/mcp" });
             let fields = fields.as_object().unwrap().clone();
             spec.as_object_mut().unwrap().extend(fields);
-            let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+            let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
             let found = spec.problems().into_iter().map(|problem| problem.pointer);
             assert_eq!(found.collect::<Vec<_>>(), expected);
         }
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn client_key_is_redacted_in_output() {
         let spec = json!({ "url": "https://x/mcp", "client_cert": CERT, "client_key": "s3cret" });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         assert!(spec.has_credential());
         let shown = format!("{spec:?}{}", serde_json::to_string(&spec).unwrap());
         assert!(!shown.contains("s3cret"), "{shown}");

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::MonitorSpec;
+use super::MonitorDefinition;
 use super::secret::HIDDEN;
 use super::url_secrets::UrlSecrets;
 
@@ -31,7 +31,7 @@ impl FieldChange {
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns the fields that differ from `before`, sorted by pointer. A secret that is redacted
     /// in either spec counts as unchanged. The values have no credentials of URLs or tool arguments.
     #[must_use]
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     fn changes(before: Value, after: Value) -> Value {
-        let [before, after]: [MonitorSpec; 2] =
+        let [before, after]: [MonitorDefinition; 2] =
             [before, after].map(|spec| serde_json::from_value(spec).unwrap());
         let changes = after.changes_from(&before).into_iter();
         changes

@@ -1,10 +1,10 @@
 //! Serializes a spec with its secrets, for a store or in the form that a user would write.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use super::MonitorSpec;
+use super::MonitorDefinition;
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Serializes every field to JSON, **including the secrets**. Stores use this form, so that a
     /// changed default does not alter a stored monitor.
     ///
@@ -30,17 +30,16 @@ impl MonitorSpec {
     /// Fields with default values are omitted, so that an older coordinator accepts the spec even
     /// if it does not know a newer field.
     #[must_use]
-    pub fn written(&self) -> Value {
+    pub fn written(&self) -> Map<String, Value> {
         let minimal = Self::new(self.url.clone());
         let (Ok(Value::Object(fields)), Ok(Value::Object(defaults))) =
             (self.to_unredacted_json(), serde_json::to_value(&minimal))
         else {
-            // Unreachable: a spec always serializes to an object.
-            return Value::Null;
+            unreachable!("a definition serializes to an object")
         };
         let differs =
             |(name, value): &(String, Value)| name == "url" || defaults.get(name) != Some(value);
-        Value::Object(fields.into_iter().filter(differs).collect())
+        fields.into_iter().filter(differs).collect()
     }
 }
 
@@ -56,14 +55,18 @@ mod tests {
             "client_cert":"PEM","client_key":"s5cret",
             "regions":["eu"],"calls":[{"name":"t"}],"severities":{"http.notif_202":"degrade"}}"#;
         for text in [full, r#"{"url":"https://x/mcp"}"#] {
-            let spec: MonitorSpec = serde_json::from_str(text).unwrap();
-            let written = spec.written();
+            let spec: MonitorDefinition = serde_json::from_str(text).unwrap();
+            let written = Value::Object(spec.written());
             assert_eq!(
-                serde_json::from_value::<MonitorSpec>(written).unwrap(),
+                serde_json::from_value::<MonitorDefinition>(written).unwrap(),
                 spec
             );
         }
-        let minimal: MonitorSpec = serde_json::from_str(r#"{"url":"https://x/mcp"}"#).unwrap();
-        assert_eq!(minimal.written().to_string(), r#"{"url":"https://x/mcp"}"#);
+        let minimal: MonitorDefinition =
+            serde_json::from_str(r#"{"url":"https://x/mcp"}"#).unwrap();
+        assert_eq!(
+            Value::Object(minimal.written()).to_string(),
+            r#"{"url":"https://x/mcp"}"#
+        );
     }
 }

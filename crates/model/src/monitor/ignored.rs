@@ -1,6 +1,6 @@
 //! The warnings that a monitor turns off.
 
-use super::{FieldError, MonitorOptions};
+use super::FieldError;
 
 const MAX_PATTERNS: usize = 64;
 const MAX_PATTERN_CHARS: usize = 128;
@@ -34,22 +34,6 @@ crate::closed_words! {
     }
 }
 
-impl MonitorOptions {
-    /// Returns whether the monitor ignores the changes of some tools or of the instructions.
-    #[must_use]
-    pub const fn ignores_part_of_contract(&self) -> bool {
-        self.ignore_instructions || !self.ignore_tools.is_empty()
-    }
-
-    /// Returns whether a pattern in `ignore_tools` matches the whole name of a tool.
-    #[must_use]
-    pub fn ignores_tool(&self, name: &str) -> bool {
-        self.ignore_tools
-            .iter()
-            .any(|pattern| is_match(pattern, name))
-    }
-}
-
 /// Validates `ignore_tools`.
 pub(super) fn pattern_problem(patterns: &[String]) -> Option<FieldError> {
     if patterns.len() > MAX_PATTERNS {
@@ -72,7 +56,7 @@ pub(super) fn pattern_problem(patterns: &[String]) -> Option<FieldError> {
     Some(FieldError::new(format!("/ignore_tools/{index}"), detail))
 }
 
-fn is_match(pattern: &str, name: &str) -> bool {
+pub(super) fn is_match(pattern: &str, name: &str) -> bool {
     let Some((head, suffix)) = pattern.rsplit_once('*') else {
         return pattern == name;
     };

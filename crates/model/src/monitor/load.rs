@@ -1,6 +1,6 @@
 //! Estimates the number of requests that a monitor sends to its target.
 
-use super::MonitorSpec;
+use super::MonitorDefinition;
 use crate::{EraPolicy, Period, Profile};
 
 /// Requests in a modern probe: `discover` and `tools_list`.
@@ -26,7 +26,7 @@ pub fn probes_per_day(interval: Period) -> u64 {
     86_400 / interval.duration().as_secs().max(1)
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Estimates the number of requests that one probe sends to a well-behaved server.
     ///
     /// The estimate uses the longest sequence among the allowed eras. It counts one page per list,
@@ -46,7 +46,10 @@ impl MonitorSpec {
         let main_run = self.requests_without_calls(idle) + calls + u32::from(self.health.is_some());
         // The HTTP/3 run omits tool calls, the health endpoint and the idle stream.
         let http3_run = u32::from(self.alt_svc) * self.requests_without_calls(0);
-        main_run + http3_run
+        let unauthenticated = u32::from(self.always_checks_login() && !self.checks_only_login());
+        let reads = self.read_resources.len() + self.get_prompts.len();
+        (main_run + http3_run + unauthenticated)
+            .saturating_add(u32::try_from(reads).unwrap_or(u32::MAX))
     }
 
     fn requests_without_calls(&self, idle: u32) -> u32 {
@@ -113,7 +116,7 @@ mod tests {
             ),
         ];
         for (text, requests) in table {
-            let spec: MonitorSpec = serde_json::from_str(text).unwrap();
+            let spec: MonitorDefinition = serde_json::from_str(text).unwrap();
             assert_eq!(spec.requests_per_probe(), requests, "{text}");
         }
     }

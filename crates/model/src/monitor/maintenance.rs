@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FieldError, MonitorSpec};
+use super::{FieldError, MonitorDefinition};
 use crate::period::Period;
 
 /// Maximum number of windows per monitor.
@@ -157,7 +157,7 @@ impl WindowSpec {
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     pub(super) fn maintenance_problems(&self, problems: &mut Vec<FieldError>) {
         let count = self.maintenance.len();
         if count > MAX_WINDOWS {

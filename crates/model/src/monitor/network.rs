@@ -2,14 +2,14 @@
 
 use url::{Host, Url};
 
-use super::{FieldError, HttpVersions, MonitorSpec};
+use super::{FieldError, HttpVersions, MonitorDefinition};
 
 /// Maximum number of `connect_to` rules per monitor.
 const MAX_RULES: usize = 16;
 /// Maximum size of the CA certificates, which are sent to every agent with the schedule.
 const MAX_CA_BYTES: usize = 16 << 10;
 
-impl MonitorSpec {
+impl MonitorDefinition {
     pub(super) fn network_problems(&self, problems: &mut Vec<FieldError>) {
         let mut problem = |pointer: &str, detail: &str| {
             problems.push(FieldError::new(pointer, detail));
@@ -87,8 +87,8 @@ fn is_host(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn pointers(change: impl FnOnce(&mut MonitorSpec)) -> Vec<String> {
-        let mut spec = MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap());
+    fn pointers(change: impl FnOnce(&mut MonitorDefinition)) -> Vec<String> {
+        let mut spec = MonitorDefinition::new("https://mcp.example.com/mcp".parse().unwrap());
         change(&mut spec);
         let problems = spec.problems().into_iter();
         problems.map(|problem| problem.pointer).collect()

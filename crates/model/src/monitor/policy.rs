@@ -8,7 +8,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FieldError, MonitorSpec};
+use super::{FieldError, MonitorDefinition};
 use crate::period::Period;
 pub use presets::clear_preset_span;
 
@@ -141,7 +141,7 @@ impl PolicySpec {
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns whether an outage can be declared when the agents' self-tests reached too few
     /// canaries to confirm that their own networks work.
     #[must_use]
@@ -251,7 +251,7 @@ mod tests {
 
     fn problems(text: &str) -> Vec<String> {
         let spec = format!(r#"{{"url":"https://x/mcp",{text}}}"#);
-        let spec: MonitorSpec = serde_json::from_str(&spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_str(&spec).unwrap();
         let problems = spec.problems().into_iter();
         problems.map(|problem| problem.pointer).collect()
     }
@@ -345,7 +345,7 @@ mod tests {
 
     #[test]
     fn top_level_and_policy_fields_both_apply() {
-        let spec = |text: &str| -> MonitorSpec {
+        let spec = |text: &str| -> MonitorDefinition {
             serde_json::from_str(&format!(r#"{{"url":"https://x/mcp",{text}}}"#)).unwrap()
         };
         assert!(spec(r#""accept_weak":true"#).accepts_weak());

@@ -74,17 +74,17 @@ impl JsonSchema for Secret {
 
 #[cfg(test)]
 mod tests {
-    use crate::MonitorSpec;
+    use crate::MonitorDefinition;
 
     #[test]
     fn secrets_are_redacted_in_output_and_errors() {
         let spec = r#"{"url":"https://x/","headers":{"authorization":"Bearer s3cret"}}"#;
-        let spec: MonitorSpec = serde_json::from_str(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_str(spec).unwrap();
         assert_eq!(spec.headers["authorization"].expose(), "Bearer s3cret");
         let shown = format!("{spec:?}{}", serde_json::to_string(&spec).unwrap());
         assert!(!shown.contains("s3cret"), "{shown}");
         let spec = r#"{"url":"https://x/","headers":{"authorization":4711}}"#;
-        let error = serde_json::from_str::<MonitorSpec>(spec).unwrap_err();
+        let error = serde_json::from_str::<MonitorDefinition>(spec).unwrap_err();
         assert!(!error.to_string().contains("4711"), "{error}");
     }
 }

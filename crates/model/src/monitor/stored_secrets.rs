@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::diff::child;
-use super::{FieldError, MonitorSpec, Secret};
+use super::{FieldError, MonitorDefinition, Secret};
 
 /// Replaces each redaction marker in `edited` with the secret that `stored` has at the same JSON
 /// Pointer. `moved` names a changed field that determines which server receives the secrets.
@@ -44,7 +44,7 @@ pub(super) fn kept<T>(stored: Option<T>, moved: Option<&str>) -> Result<T, Strin
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns every secret that is set, by its JSON Pointer.
     #[must_use]
     pub fn secrets(&self) -> BTreeMap<String, Secret> {
@@ -115,7 +115,7 @@ mod tests {
 
     use super::*;
 
-    fn spec(secret: &str, more: &Value) -> MonitorSpec {
+    fn spec(secret: &str, more: &Value) -> MonitorDefinition {
         let mut spec = json!({ "url": "https://x/", "headers": { "x": secret },
             "client_key": secret,
             "authorization": { "grant": "client_credentials", "client_secret": secret } });

@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::MonitorSpec;
+use super::MonitorDefinition;
 use crate::Period;
 
 /// The TypeScript SDK waits this long for a result.
@@ -37,7 +37,7 @@ impl Timeout {
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns the value that applies: the monitor's own, or the default.
     #[must_use]
     pub fn timeout(&self, timeout: Timeout) -> Period {
@@ -112,12 +112,12 @@ mod tests {
 
     use super::*;
 
-    fn spec(mut fields: Value) -> MonitorSpec {
+    fn spec(mut fields: Value) -> MonitorDefinition {
         fields["url"] = json!("https://h.example/mcp");
         serde_json::from_value(fields).unwrap()
     }
 
-    fn seconds(spec: &MonitorSpec) -> [u64; 2] {
+    fn seconds(spec: &MonitorDefinition) -> [u64; 2] {
         Timeout::ALL.map(|timeout| spec.timeout(timeout).duration().as_secs())
     }
 

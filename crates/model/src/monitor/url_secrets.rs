@@ -6,7 +6,7 @@ mod ordinary;
 mod tests;
 
 use super::secret::HIDDEN;
-use super::{FieldError, MonitorId, MonitorSpec};
+use super::{FieldError, MonitorDefinition, MonitorId};
 use crate::TargetUrl;
 use crate::response::{is_random, url_secrets};
 use matcher::Pattern;
@@ -49,7 +49,7 @@ impl UrlField {
         }
     }
 
-    fn get(self, spec: &MonitorSpec) -> Option<&str> {
+    fn get(self, spec: &MonitorDefinition) -> Option<&str> {
         match self {
             Self::Target => Some(spec.url.as_url().as_str()),
             Self::Health => Some(spec.health.as_ref()?.url.as_url().as_str()),
@@ -61,7 +61,7 @@ impl UrlField {
     }
 
     /// Replaces a URL that is set. Returns `None` if the field cannot hold `url`.
-    fn set(self, spec: &mut MonitorSpec, url: &str) -> Option<()> {
+    fn set(self, spec: &mut MonitorDefinition, url: &str) -> Option<()> {
         match self {
             Self::Target => spec.url = url.parse().ok()?,
             Self::Health => spec.health.as_mut()?.url = url.parse().ok()?,
@@ -73,7 +73,7 @@ impl UrlField {
         Some(())
     }
 
-    fn patterns(self, id: Option<&MonitorId>, spec: &MonitorSpec) -> Vec<Pattern> {
+    fn patterns(self, id: Option<&MonitorId>, spec: &MonitorDefinition) -> Vec<Pattern> {
         let Some(url) = self.get(spec).and_then(|url| url.parse::<TargetUrl>().ok()) else {
             return Vec::new();
         };
@@ -120,7 +120,7 @@ impl UrlField {
     /// Returns a pattern for every query value. A runbook has none, so that readers can open it.
     ///
     /// Most values are ordinary text, such as a tool's name, so they match only within a query.
-    fn query_patterns(self, spec: &MonitorSpec) -> Vec<Pattern> {
+    fn query_patterns(self, spec: &MonitorDefinition) -> Vec<Pattern> {
         if self == Self::Runbook {
             return Vec::new();
         }
@@ -149,7 +149,7 @@ fn is_recognisable(secret: &str) -> bool {
 
 /// Returns whether random-looking text is also the monitor's name or a label, as in
 /// `/payments-service-v2/mcp`. Hiding it would make the monitor unusable for readers.
-fn is_published(text: &str, id: Option<&MonitorId>, spec: &MonitorSpec) -> bool {
+fn is_published(text: &str, id: Option<&MonitorId>, spec: &MonitorDefinition) -> bool {
     let is_label = spec.labels.values().any(|value| value == text);
     is_random(text) && (is_label || id.is_some_and(|id| id.as_str().contains(text)))
 }
@@ -173,20 +173,20 @@ impl std::fmt::Debug for UrlSecrets {
 impl UrlSecrets {
     /// Finds the credentials of a monitor.
     #[must_use]
-    pub fn of(id: &MonitorId, spec: &MonitorSpec) -> Self {
+    pub fn of(id: &MonitorId, spec: &MonitorDefinition) -> Self {
         Self::find(Some(id), spec, Vec::new())
     }
 
     /// Finds the credentials of a probe, which has no name.
     #[must_use]
-    pub fn of_probe(spec: &MonitorSpec) -> Self {
+    pub fn of_probe(spec: &MonitorDefinition) -> Self {
         Self::find(None, spec, Vec::new())
     }
 
     /// Finds what is hidden from those who may not edit a monitor: its credentials, and every query
     /// value.
     #[must_use]
-    pub fn for_readers(id: &MonitorId, spec: &MonitorSpec) -> Self {
+    pub fn for_readers(id: &MonitorId, spec: &MonitorDefinition) -> Self {
         let fields = UrlField::ALL.into_iter();
         let values = Self(Vec::from_iter(
             fields.flat_map(|field| field.query_patterns(spec)),
@@ -202,7 +202,7 @@ impl UrlSecrets {
         Self::find(Some(id), spec, values.except(&[&calls]).0)
     }
 
-    fn find(id: Option<&MonitorId>, spec: &MonitorSpec, mut patterns: Vec<Pattern>) -> Self {
+    fn find(id: Option<&MonitorId>, spec: &MonitorDefinition, mut patterns: Vec<Pattern>) -> Self {
         let fields = UrlField::ALL.into_iter();
         patterns.extend(fields.flat_map(|field| field.patterns(id, spec)));
 
@@ -249,7 +249,7 @@ impl UrlSecrets {
     }
 
     /// Replaces the credentials in the URLs and tool arguments of `spec` with `(hidden)`.
-    pub fn hide_in_spec(&self, spec: &mut MonitorSpec) {
+    pub fn hide_in_spec(&self, spec: &mut MonitorDefinition) {
         for field in UrlField::ALL {
             let hidden = field.get(spec).and_then(|url| self.hide(url));
             if let Some(hidden) = hidden
@@ -266,7 +266,7 @@ impl UrlSecrets {
 
 /// Returns the JSON Pointer of each URL that holds a credential.
 #[must_use]
-pub fn secret_url_fields(id: &MonitorId, spec: &MonitorSpec) -> Vec<&'static str> {
+pub fn secret_url_fields(id: &MonitorId, spec: &MonitorDefinition) -> Vec<&'static str> {
     let fields = UrlField::ALL.into_iter();
     let secret = fields.filter(|field| !field.patterns(Some(id), spec).is_empty());
     secret.map(UrlField::pointer).collect()
@@ -274,18 +274,18 @@ pub fn secret_url_fields(id: &MonitorId, spec: &MonitorSpec) -> Vec<&'static str
 
 /// Returns the JSON Pointer of each URL whose credential is hidden.
 #[must_use]
-pub fn hidden_url_fields(spec: &MonitorSpec) -> Vec<&'static str> {
+pub fn hidden_url_fields(spec: &MonitorDefinition) -> Vec<&'static str> {
     let fields = UrlField::ALL.into_iter();
     let hidden = fields.filter(|field| field.get(spec).is_some_and(has_hidden_part));
     hidden.map(UrlField::pointer).collect()
 }
 
 /// Replaces everything that readers may not see in a monitor with `(hidden)`.
-pub fn hide_url_secrets(id: &MonitorId, spec: &mut MonitorSpec) {
+pub fn hide_url_secrets(id: &MonitorId, spec: &mut MonitorDefinition) {
     UrlSecrets::for_readers(id, spec).hide_in_spec(spec);
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Replaces each URL for which `replacement` returns a valid one.
     pub fn replace_urls(&mut self, mut replacement: impl FnMut(&str) -> Option<String>) {
         for field in UrlField::ALL {
@@ -312,8 +312,8 @@ impl MonitorSpec {
 /// each such argument that is not stored or would go to another server.
 pub fn keep_url_secrets(
     id: &MonitorId,
-    edited: &mut MonitorSpec,
-    stored: Option<&MonitorSpec>,
+    edited: &mut MonitorDefinition,
+    stored: Option<&MonitorDefinition>,
 ) -> Result<(), Vec<FieldError>> {
     if edited.hidden_fields().is_empty() {
         return Ok(());

@@ -3,7 +3,9 @@
 use Role::{Bookkeeping, Probing};
 use Usage::{Exporter, Local, OnDemand};
 
-/// A way in which a [`MonitorDefinition`](super::MonitorDefinition) is used to probe a target.
+use super::MonitorDefinition;
+
+/// A way in which a [`MonitorDefinition`] is used to probe a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Usage {
     /// A registered monitor, which agents probe on a schedule. Every field applies.
@@ -101,6 +103,15 @@ impl Usage {
         let applies = move |usages: &[Self]| self == Self::Schedule || usages.contains(&self);
         let rows = FIELDS.iter().filter(move |(.., usages)| applies(usages));
         rows.map(|(name, ..)| *name)
+    }
+
+    /// Returns the fields of `definition` that are set and can change a probe's result, but that do
+    /// not apply here. A caller that leaves them out must report them to the user.
+    #[must_use]
+    pub fn omitted(self, definition: &MonitorDefinition) -> Vec<String> {
+        let set = definition.written().into_iter().map(|(name, _)| name);
+        set.filter(|name| affects_result(name) && !self.accepts(name))
+            .collect()
     }
 
     /// Returns whether `field` applies here.

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::secret::HIDDEN;
-use super::{CallSpec, MonitorSpec};
+use super::{CallSpec, MonitorDefinition};
 use crate::period::Period;
 use crate::placeholder::is_placeholder;
 
@@ -74,7 +74,7 @@ fn validate_latency_limit(pointer: &str, max: Period, problems: &mut Vec<FieldEr
     }
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Validates the field values and returns all errors.
     #[must_use]
     pub fn problems(&self) -> Vec<FieldError> {
@@ -109,6 +109,7 @@ impl MonitorSpec {
         problems.extend(label_problems("/labels", &self.labels));
         self.contact_problems(&mut problems);
         problems.extend(self.gate.iter().flat_map(|gate| gate.problems("/gate")));
+        self.option_problems(&mut problems);
         problems
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use input::text::{describe_lookalike, is_invisible};
 
 use super::policy::PAGE_ON_REFUSAL;
-use super::{FieldError, MonitorSpec};
+use super::{FieldError, MonitorDefinition};
 use crate::placeholder::is_placeholder;
 use crate::text::line;
 
@@ -68,7 +68,7 @@ fn variable_warning(pointer: String, place: &str, name: &str) -> FieldError {
     FieldError::new(pointer, detail)
 }
 
-impl MonitorSpec {
+impl MonitorDefinition {
     /// Returns warnings about valid values that are probably mistakes. Each detail names its field,
     /// and none includes a secret.
     #[must_use]
@@ -245,7 +245,7 @@ mod tests {
     fn warnings(mut fields: Value) -> String {
         let url = fields.as_object_mut().unwrap().entry("url");
         url.or_insert("https://a/mcp".into());
-        let spec: MonitorSpec = serde_json::from_value(fields).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(fields).unwrap();
         spec.warnings().into_iter().map(|w| w.detail).collect()
     }
 

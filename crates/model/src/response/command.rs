@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::expect::assertion::written_assertion;
 use crate::monitor::CallSpec;
-use crate::{MonitorSpec, TargetUrl, text};
+use crate::{MonitorDefinition, TargetUrl, text};
 
 /// Maximum size of a command. Options that do not fit are left out.
 const MAX_COMMAND_BYTES: usize = 800;
@@ -54,7 +54,7 @@ pub fn url_secrets(url: &TargetUrl) -> Vec<String> {
 /// Returns a command for a POSIX shell that probes like the monitor, and calls `tool` if it is given.
 /// Environment variables stand for header values, tool arguments and a URL that may hold a secret.
 #[must_use]
-pub fn probe_command(spec: &MonitorSpec, tool: Option<&str>) -> String {
+pub fn probe_command(spec: &MonitorDefinition, tool: Option<&str>) -> String {
     let url = spec.url.to_string();
     let is_private = spec.url.as_url().query().is_some() || !url_secrets(&spec.url).is_empty();
     let mut command = if is_private || url.len() > MAX_URL_BYTES {
@@ -77,7 +77,7 @@ pub fn probe_command(spec: &MonitorSpec, tool: Option<&str>) -> String {
     command
 }
 
-fn private_options(spec: &MonitorSpec, call: Option<&CallSpec>) -> Vec<String> {
+fn private_options(spec: &MonitorDefinition, call: Option<&CallSpec>) -> Vec<String> {
     let mut options = Vec::new();
     if let Some(call) = call {
         options.push(option("--call", &call.name));
@@ -102,8 +102,8 @@ fn private_options(spec: &MonitorSpec, call: Option<&CallSpec>) -> Vec<String> {
     options
 }
 
-fn options(spec: &MonitorSpec) -> Vec<String> {
-    let (written, mut options) = (spec.written(), Vec::new());
+fn options(spec: &MonitorDefinition) -> Vec<String> {
+    let (written, mut options) = (Value::Object(spec.written()), Vec::new());
     let plain = |value: &Value| value.as_str().map_or(value.to_string(), str::to_owned);
     for (pointer, flag) in OPTIONS {
         match written.pointer(pointer) {

@@ -1,17 +1,15 @@
-use model::file::{Format, MonitorFile, Source};
+use model::file::{DefinitionFile, Format, Source};
 use serde_json::json;
 
 use crate::{Definition, parse_definitions};
 
-fn parse(files: &[(&str, &str)]) -> Result<(MonitorFile, Vec<Definition>), String> {
+fn parse(files: &[(&str, &str)]) -> Result<(DefinitionFile, Vec<Definition>), String> {
     let sources = files.iter().map(|&(name, text)| {
         let format = Format::of_name(name).unwrap();
         Source { name, text, format }
     });
     let variable = |name: &str| (name == "URL").then(|| "http://127.0.0.1:9/s3cret\n".to_owned());
-    parse_definitions(&sources.collect::<Vec<_>>(), &variable)
-        .map(|(file, resources)| (file.into(), resources))
-        .map_err(|error| error.to_string())
+    parse_definitions(&sources.collect::<Vec<_>>(), &variable).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -31,7 +29,7 @@ fn formats_and_forms_give_the_same_resources() {
     ];
     for file in [("a.yaml", yaml), ("a.toml", toml), ("a.json", json)] {
         let (monitors, found) = parse(&[file]).unwrap();
-        assert_eq!(monitors, MonitorFile::default());
+        assert_eq!(monitors, DefinitionFile::default());
         let specs = found.iter().map(|one| one.spec.to_json_with_secrets());
         assert_eq!(specs.collect::<Vec<_>>(), expected, "{}", file.0);
     }

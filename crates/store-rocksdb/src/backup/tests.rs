@@ -1,7 +1,7 @@
 use super::*;
 use crate::open::open_database;
 use crate::{Durability, Options, RocksStore};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use store::Store as _;
 
 fn options() -> Options {
@@ -26,7 +26,7 @@ async fn restored_store_reuses_no_generation_or_epoch() {
     let (lost, new) = (folder.path().join("lost"), folder.path().join("new"));
     let store = RocksStore::open(&lost, &options()).unwrap();
     let docs: MonitorId = "docs".parse().unwrap();
-    let spec = |url: &str| MonitorSpec::new(url.parse().unwrap());
+    let spec = |url: &str| MonitorDefinition::new(url.parse().unwrap());
     let backed_up = store.put_monitor(&docs, spec("https://a/")).await.unwrap();
     let epoch = store.spool_epoch("eu-1", 0).await.unwrap();
     for kind in [Kind::Token, Kind::Agent] {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::open::{DOWNGRADE_HINT, FORMAT, open_database};
 use crate::{Durability, Options, RocksStore};
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use std::os::unix::fs::PermissionsExt as _;
 use store::{Kind, Store as _};
 
@@ -13,7 +13,7 @@ fn options(secrets_key: Option<&Path>) -> Options {
     }
 }
 
-fn spec() -> MonitorSpec {
+fn spec() -> MonitorDefinition {
     let spec = r#"{"url":"https://a/mcp","headers":{"x-key":"s3cret"}}"#;
     serde_json::from_str(spec).unwrap()
 }

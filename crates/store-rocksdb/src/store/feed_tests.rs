@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use store::{Collection, FeedPosition, Snapshot, Store as _, Transaction};
 
 use super::RocksStore;
@@ -20,7 +20,7 @@ fn open(folder: &Path) -> RocksStore {
 /// Appends a transition and returns its feed position.
 async fn append(store: &RocksStore) -> FeedPosition {
     let docs: MonitorId = "docs".parse().unwrap();
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     store.put_monitor(&docs, spec).await.unwrap();
     let fence = store.take_shard(docs.lane()).await.unwrap();
     let newest = store.transitions(&docs, 1).await.unwrap();

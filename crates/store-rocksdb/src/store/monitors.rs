@@ -1,8 +1,8 @@
 //! Creates, updates and deletes monitors.
 
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 use rocksdb::WriteBatch;
-use store::{MonitorCommit, MonitorWrite, StoreError, Transaction};
+use store::{MonitorCommit, MonitorWrite, StoreError, Transaction, monitor_rows};
 
 use super::{RocksStore, transitions};
 use crate::control::{Control, family};
@@ -15,7 +15,7 @@ impl RocksStore {
         &self,
         id: &MonitorId,
         write: MonitorWrite,
-        transaction: Transaction,
+        mut transaction: Transaction,
     ) -> Result<MonitorCommit, StoreError> {
         let feed_row = write.feed_row().map(<[u8]>::to_vec);
         // Each of the two would replace the cached state of the feed.
@@ -38,6 +38,7 @@ impl RocksStore {
         let changed = put.as_ref().filter(|put| put.changed);
         let changed = changed.map(|put| put.monitor.clone());
         let deleted = (put.is_none() && existed).then(|| id.clone());
+        monitor_rows::add_options(&mut transaction, changed.as_slice())?;
         let (mut batch, sync, update_entries) = self.prepare(transaction).await?;
         if let Some(monitor) = &changed {
             self.add_put(&mut batch, monitor)?;
@@ -77,8 +78,8 @@ impl RocksStore {
     /// Implements [`store::Store::put_monitors`].
     pub(super) async fn write_monitors(
         &self,
-        specs: Vec<(MonitorId, MonitorSpec)>,
-        writes: Transaction,
+        specs: Vec<(MonitorId, MonitorDefinition)>,
+        mut writes: Transaction,
     ) -> Result<Vec<Monitor>, StoreError> {
         let guard = self.lock_writes().await;
         let first = self.control().last_generation + 1;
@@ -88,6 +89,7 @@ impl RocksStore {
             generation,
             spec,
         }));
+        monitor_rows::add_options(&mut writes, &monitors)?;
         let (mut batch, sync, update_entries) = self.prepare(writes).await?;
         for monitor in &monitors {
             self.add_put(&mut batch, monitor)?;

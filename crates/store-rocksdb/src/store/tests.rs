@@ -63,7 +63,7 @@ async fn state_survives_reopening() {
     let folder = tempfile::tempdir().unwrap();
     let store = RocksStore::open(folder.path(), &options()).unwrap();
     let docs: MonitorId = "docs".parse().unwrap();
-    let spec = || MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = || MonitorDefinition::new("https://a/mcp".parse().unwrap());
     let put = store.put_monitor(&docs, spec()).await.unwrap();
     store.ordinal(&docs, "eu-1").await.unwrap();
     assert_eq!(store.ordinal(&docs, "us-1").await.unwrap(), 1);
@@ -149,7 +149,7 @@ async fn rejects_a_second_coordinator() {
 async fn reports_a_missing_or_wrong_key_without_changing_the_store() {
     let folder = tempfile::tempdir().unwrap();
     let store = RocksStore::open(folder.path(), &options()).unwrap();
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     store
         .put_monitor(&"docs".parse().unwrap(), spec)
         .await
@@ -200,7 +200,7 @@ async fn spools_of_an_agent_without_a_disk_are_bounded() {
 async fn creates_a_missing_column_family() {
     let folder = tempfile::tempdir().unwrap();
     let docs: MonitorId = "docs".parse().unwrap();
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     let store = RocksStore::open(folder.path(), &options()).unwrap();
     store.put_monitor(&docs, spec).await.unwrap();
     drop(store);
@@ -322,7 +322,7 @@ async fn numbers_lost_in_a_power_failure_are_not_reused() {
     let (lost, remaining) = (folder.path().join("lost"), folder.path().join("left"));
     let store = RocksStore::open(&lost, &options()).unwrap();
     let docs: MonitorId = "docs".parse().unwrap();
-    let spec = |url: &str| MonitorSpec::new(url.parse().unwrap());
+    let spec = |url: &str| MonitorDefinition::new(url.parse().unwrap());
     store.put_monitor(&docs, spec("https://a/")).await.unwrap();
     let on_disk = store.snapshot().await.unwrap().unwrap();
     let issued = store.put_monitor(&docs, spec("https://b/")).await.unwrap();

@@ -105,16 +105,6 @@ pub(super) async fn write_nothing_after_a_conflict<S: Store>(store: &S) {
     }
 }
 
-pub(super) async fn can_raise_the_generation_of_an_equal_spec<S: Store>(store: &S) {
-    let first = commit(store, put("https://a/"), set_note(1)).await.stored();
-    let write = MonitorWrite::put_new_generation(spec("https://a/"));
-    let second = commit(store, write, set_note(2)).await.stored();
-    let (first, second) = (first.expect("put"), second.expect("put"));
-    assert!(second.changed && !second.created);
-    assert!(second.monitor.generation > first.monitor.generation);
-    assert_eq!(store.monitor(&id("docs")).await, Ok(Some(second.monitor)));
-}
-
 /// Each commit stores its round in the monitor and in its marker. A reader that alternates between
 /// the two sees the round go back if one of them is written first. A named entry is never behind.
 pub(super) async fn are_never_seen_in_part<S: Store>(store: &S) {

@@ -1,6 +1,6 @@
 //! In-memory monitors.
 
-use model::{Monitor, MonitorId, MonitorSpec};
+use model::{Monitor, MonitorDefinition, MonitorId};
 
 use super::State;
 use crate::{MonitorCommit, MonitorWrite, StoreError, Transaction};
@@ -8,7 +8,7 @@ use crate::{MonitorCommit, MonitorWrite, StoreError, Transaction};
 impl State {
     pub(super) fn put_monitors(
         &mut self,
-        specs: Vec<(MonitorId, MonitorSpec)>,
+        specs: Vec<(MonitorId, MonitorDefinition)>,
         writes: Transaction,
     ) -> Result<Vec<Monitor>, StoreError> {
         self.check_writable()?;

@@ -29,7 +29,7 @@ impl History for Minimal {
 
 impl Store for Minimal {
     forward! {
-        put_monitor(id: &MonitorId, spec: MonitorSpec) -> Put;
+        put_monitor(id: &MonitorId, spec: MonitorDefinition) -> Put;
         monitor(id: &MonitorId) -> Option<Monitor>;
         monitors() -> Vec<Monitor>;
         delete_monitor(id: &MonitorId) -> bool;
@@ -83,19 +83,13 @@ async fn a_minimal_backend_reports_the_other_operations_as_unsupported() {
 #[tokio::test]
 async fn a_minimal_backend_commits_only_monitors_without_entries() {
     let (store, id) = (Minimal(MemoryStore::new(7)), "docs".parse().unwrap());
-    let spec = MonitorSpec::new("https://a/".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/".parse().unwrap());
     let marked = Transaction::new().put(Kind::Managed, "docs", vec![1]);
-    for (write, transaction) in [
-        (MonitorWrite::put(spec.clone()), marked),
-        (
-            MonitorWrite::put_new_generation(spec.clone()),
-            Transaction::new(),
-        ),
-    ] {
-        let result = store.commit_monitor(&id, write, transaction).await;
-        assert!(result.unwrap_err().is_unsupported());
-        assert_eq!(store.monitor(&id).await, Ok(None));
-    }
+    let result = store
+        .commit_monitor(&id, MonitorWrite::put(spec.clone()), marked)
+        .await;
+    assert!(result.unwrap_err().is_unsupported());
+    assert_eq!(store.monitor(&id).await, Ok(None));
     let put = store.commit_monitor(&id, MonitorWrite::put(spec), Transaction::new());
     assert!(put.await.unwrap().stored().unwrap().created);
     let deleted = store.commit_monitor(&id, MonitorWrite::delete(), Transaction::new());

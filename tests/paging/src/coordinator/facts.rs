@@ -2,12 +2,12 @@
 
 use std::task::{Context, Poll, Waker};
 
+use alerting::Preferences;
 use alerting::{BlockedAddress, Diagnosis, Facts, MonitorState};
 use api_types::Time;
 use api_types::incidents::IncidentDeploy;
 use assessment::{Access, Credential, access};
 use incident::{Known, MonitorInfo};
-use model::MonitorOptions;
 use model::monitor::WarningKind;
 use verdict::Transition;
 
@@ -90,12 +90,12 @@ impl Facts<()> for Moment<'_> {
         Some(monitors.filter(|monitor| monitor.is_probed()).count())
     }
 
-    fn options(&self, name: &str) -> MonitorOptions {
-        let mut options = MonitorOptions::default();
+    fn preferences(&self, name: &str) -> Preferences {
+        let mut preferences = Preferences::default();
         if self.0.monitors[index_of(name)].obstacle == Some(Obstacle::IgnoredWarning) {
-            options.ignore_warnings.insert(WarningKind::Certificate);
+            preferences.ignore_warnings.insert(WarningKind::Certificate);
         }
-        options
+        preferences
     }
 
     async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {

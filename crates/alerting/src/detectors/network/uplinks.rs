@@ -311,5 +311,5 @@ const fn is_current(finding: &Finding) -> bool {
 
 fn is_ignored<E>(facts: &impl Facts<E>, monitor: &str, symptom: Symptom) -> bool {
     let kind = Concern::Network(symptom).warning_kind();
-    kind.is_some_and(|kind| facts.options(monitor).ignore_warnings.contains(&kind))
+    kind.is_some_and(|kind| facts.preferences(monitor).ignore_warnings.contains(&kind))
 }

@@ -8,9 +8,9 @@ use api_types::member_facts::MonitorEdit;
 use api_types::rollout::Rollout;
 use assessment::{Access, Credential, access, rollout_of};
 use incident::{Known, MINUTE, MonitorInfo, Ms, Record};
-use model::MonitorOptions;
 use verdict::{Evaluator, Mesh, Policy, Transition, Witness, rollout};
 
+use crate::Preferences;
 use crate::tests::{Answer, START};
 use crate::{Diagnosis, Facts, Logins, MonitorState, ToolList};
 
@@ -19,7 +19,7 @@ pub(super) struct Fleet {
     /// Named `REGION-PROVIDER`.
     pub(super) agents: &'static [&'static str],
     pub(super) evaluators: BTreeMap<String, Evaluator>,
-    pub(super) options: MonitorOptions,
+    pub(super) preferences: Preferences,
     pub(super) credential: Credential,
     pub(super) logins: Logins,
     pub(super) edit: Option<MonitorEdit>,
@@ -42,7 +42,7 @@ impl Fleet {
         let mut fleet = Self {
             agents,
             evaluators: BTreeMap::new(),
-            options: MonitorOptions::default(),
+            preferences: Preferences::default(),
             credential: Credential::Absent,
             logins: Logins::default(),
             edit: None,
@@ -109,8 +109,8 @@ impl Facts<()> for Fleet {
     fn monitor_count(&self, _: &str) -> Option<usize> {
         Some(self.evaluators.len())
     }
-    fn options(&self, _: &str) -> MonitorOptions {
-        self.options.clone()
+    fn preferences(&self, _: &str) -> Preferences {
+        self.preferences.clone()
     }
     async fn monitor_info(&self, name: &str) -> Answer<MonitorInfo> {
         Ok(Some(self.info(name)))
@@ -145,7 +145,7 @@ impl Facts<()> for Fleet {
         Ok(Some(Diagnosis {
             monitor: self.info(name),
             access: Access {
-                pages_on_refusal: self.options.page_on_refusal,
+                pages_on_refusal: self.preferences.page_on_refusal,
                 ..access(transition, &self.past, self.credential.clone(), false)
             },
             cause: None,

@@ -78,7 +78,7 @@ fn an_ended_login_warns_again_after_the_outage() {
 #[test]
 fn a_refusal_that_pages_does_not_hide_an_outage_behind_its_acknowledgement() {
     let mut world = around_outages(TWO, Forbidden, Forbidden);
-    world.fleet.options.page_on_refusal = true;
+    world.fleet.preferences.page_on_refusal = true;
 
     acknowledge(world.run_until(500));
     acknowledge(world.run_until(1500));

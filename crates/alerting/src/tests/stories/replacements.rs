@@ -95,7 +95,7 @@ fn the_page_for_errors_in_results_continues_their_warning() {
     let mut world = failing(Some(ToolError));
     world.find = error_results;
     world.run_until(0);
-    world.fleet.options.fail_on_error_result = Some(true);
+    world.fleet.preferences.fail_on_error_result = Some(true);
     world.fleet.edit = Some(MonitorEdit::new(Time::from_unix_ms(world.fleet.now), None));
 
     world.run_until(300);
@@ -115,7 +115,7 @@ fn a_warning_that_no_page_replaces_closes_after_the_edit() {
     for (fails_on_errors, closed_by) in [(false, 70), (true, 670)] {
         let mut world = failing(None);
         world.find = error_results;
-        world.run_until(0).fleet.options.fail_on_error_result = Some(fails_on_errors);
+        world.run_until(0).fleet.preferences.fail_on_error_result = Some(fails_on_errors);
 
         world.run_until(closed_by);
 

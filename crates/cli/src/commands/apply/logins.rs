@@ -29,8 +29,8 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
         .await?
         .and_then(|it| it.definition());
     // A server that is down, or has lost its protection, must keep its check.
-    if stored.is_some_and(|it| it.options.always_checks_login() && it.url == spec.url) {
-        spec.options.login_check = Some(true);
+    if stored.is_some_and(|it| it.always_checks_login() && it.url == spec.url) {
+        spec.login_check = Some(true);
         return Ok(());
     }
     let mut trial = spec.clone();
@@ -40,7 +40,7 @@ async fn decide(api: &Options, Change { id, spec, .. }: &mut Change) -> Result<(
         .map(|it| it.report)
     {
         Ok(report) if is_advertised(&report) => {
-            spec.options.login_check = Some(true);
+            spec.login_check = Some(true);
             style::eprint(&format!(
                 "{id}: only the login will be checked; to monitor the tools, apply it with \
                  authorization.grant set to token_set, and run `parallax auth login --monitor {id}`\n"

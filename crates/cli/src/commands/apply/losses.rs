@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use api_types::apply::AppliedMonitor;
 use api_types::resources::{AppliedResource, ResourceOutcome};
 use model::monitor::{FieldChange, Secret};
-use model::{HIDDEN, MonitorSpec};
+use model::{HIDDEN, MonitorDefinition};
 use serde_json::Value;
 
 use super::{ApplyArgs, Error};
@@ -23,7 +23,7 @@ pub(super) struct Losses {
 
 impl Losses {
     /// Adds the losses of applying `spec`, which has the effect `monitor`.
-    pub(super) fn add_monitor(&mut self, monitor: &AppliedMonitor, spec: &MonitorSpec) {
+    pub(super) fn add_monitor(&mut self, monitor: &AppliedMonitor, spec: &MonitorDefinition) {
         let (id, mut changes) = (monitor.id.as_str(), monitor.changes.clone());
         if !changes.is_empty() {
             // An empty variable leaves a secret that replaces nothing.

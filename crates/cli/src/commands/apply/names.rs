@@ -35,7 +35,7 @@ pub(super) async fn resolve_entries(args: &ApplyArgs, contents: &mut Contents) {
 
     for (id, definition) in &mut contents.file.monitors {
         if let Some(monitor) = found.remove(id) {
-            AliasKind::Hashed.write(definition.spec_mut(), id);
+            AliasKind::Hashed.write(definition, id);
             *id = monitor.id;
         }
     }

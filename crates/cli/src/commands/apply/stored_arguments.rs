@@ -17,7 +17,7 @@ pub(super) async fn restore(api: &Options, changes: &mut [Change]) {
         let stored = stored.ok().flatten().and_then(|stored| stored.definition());
 
         let mut spec = change.spec.clone();
-        if keep_url_secrets(&change.id, spec.spec_mut(), stored.as_deref()).is_ok() {
+        if keep_url_secrets(&change.id, &mut spec, stored.as_ref()).is_ok() {
             change.spec = spec;
         }
     }

@@ -138,7 +138,7 @@ fn slug(title: &str) -> Option<MonitorId> {
 fn with_alias(spec: &MonitorDefinition, alias: Option<&MonitorId>) -> MonitorDefinition {
     let mut labelled = spec.clone();
     if let Some(alias) = alias {
-        AliasKind::Short.write(labelled.spec_mut(), alias);
+        AliasKind::Short.write(&mut labelled, alias);
     }
 
     if labelled.labels.len() > spec.labels.len() && labelled.problems().is_empty() {
@@ -162,7 +162,7 @@ impl Row {
 
         let by_url = known.name_for(&self.spec.url, &is_reserved);
         let is_free = |name: &MonitorId| known.get(name).is_none() && !is_reserved(name);
-        match self.spec.options.display_name.as_deref().and_then(slug) {
+        match self.spec.display_name.as_deref().and_then(slug) {
             Some(by_title) if by_title != by_url && is_free(&by_url) && is_free(&by_title) => {
                 (by_title, Some(by_url))
             }
@@ -236,8 +236,8 @@ impl Row {
         // The markers of hidden secrets count as problems, but the coordinator accepts them.
         let earlier = spec.problems();
         spec.url = self.spec.url.clone();
-        if let Some(title) = &self.spec.options.display_name {
-            spec.options.display_name = Some(title.clone());
+        if let Some(title) = &self.spec.display_name {
+            spec.display_name = Some(title.clone());
         }
         if self.sets_interval {
             spec.interval = self.spec.interval;

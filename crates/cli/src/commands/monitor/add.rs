@@ -163,7 +163,7 @@ async fn define(args: &AddArgs) -> Result<(MonitorId, MonitorDefinition), Error>
     if args.name.is_none() {
         let hashed = std::mem::replace(&mut id, default_name(args, &spec.url).await);
         if id != hashed {
-            AliasKind::Hashed.write(spec.spec_mut(), &hashed);
+            AliasKind::Hashed.write(&mut spec, &hashed);
         }
     }
 
@@ -286,12 +286,12 @@ fn review(report: &Report, id: &MonitorId, spec: &mut MonitorDefinition) -> Resu
              --monitor {id} --replace-credential`\n"
         ));
         if spec.watches_login() && offer_login_check(id) {
-            spec.options.login_check = Some(true);
+            spec.login_check = Some(true);
             is_failing = false;
         }
     }
     if cold_start::needs_longer_timeouts(report, spec) && offer_longer_timeouts(id) {
-        cold_start::lengthen(spec.spec_mut());
+        cold_start::lengthen(spec);
         is_failing = false;
     }
 

@@ -12,7 +12,7 @@ use model::contract::{BaselineReport, ContractReport, Drift};
 use model::login::is_only_login;
 use model::report::CheckReport;
 use model::{
-    CheckId, Failure, MonitorOptions, Outcome, Phase, Reason, Report, Severity, Step, ToolReview,
+    CheckId, Failure, Outcome, Phase, Reason, Report, Severity, Step, ToolReview, ToolRules,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -62,7 +62,7 @@ pub(crate) struct Baseline {
     expected: Option<Lock>,
     severity: Option<Severity>,
     write: Option<PathBuf>,
-    options: MonitorOptions,
+    tool_rules: ToolRules,
     /// The review of each tool list so far, by fingerprint.
     reviews: BTreeMap<String, ToolReview>,
     /// The lock file to write, or the reason why the last probe produced none.
@@ -76,13 +76,13 @@ impl Baseline {
         compare: Option<&Path>,
         write: Option<&Path>,
         severity: Option<Severity>,
-        options: MonitorOptions,
+        tool_rules: ToolRules,
     ) -> Result<Self, BaselineError> {
         Ok(Self {
             expected: compare.map(read).transpose()?,
             severity,
             write: write.map(Path::to_owned),
-            options,
+            tool_rules,
             reviews: BTreeMap::new(),
             seen: None,
         })
@@ -131,13 +131,13 @@ impl Baseline {
         let tokens = self.review(report, &surface);
         let drift = self.expected.as_ref().map(|expected| {
             (
-                diff_with_findings(&expected.surface, &surface, &self.options),
+                diff_with_findings(&expected.surface, &surface, &self.tool_rules),
                 expected,
             )
         });
         if let Some((mut drift, expected)) = drift {
             let before = review(&expected.surface, tokens::estimate).tokens;
-            add_growth(&mut drift, before, tokens, &self.options);
+            add_growth(&mut drift, before, tokens, &self.tool_rules);
             self.apply_drift(report, &drift);
             contract.baseline = Some(BaselineReport {
                 fingerprint: expected.surface.fingerprint().to_owned(),
@@ -171,7 +171,7 @@ impl Baseline {
                 reason,
                 &detail,
             );
-        } else if self.options.has_tool_requirements() {
+        } else if self.tool_rules.has_requirements() {
             let (severity, problem) = if is_only_login(report) {
                 (Severity::Note, "listing them needs a credential")
             } else {
@@ -188,8 +188,9 @@ impl Baseline {
     /// Reviews a list, and degrades the report if it violates a requirement. Returns its tokens.
     fn review(&mut self, report: &mut Report, surface: &Surface) -> u32 {
         let entry = self.reviews.entry(surface.fingerprint().to_owned());
-        let found = entry
-            .or_insert_with(|| with_requirements(review(surface, tokens::estimate), &self.options));
+        let found = entry.or_insert_with(|| {
+            with_requirements(review(surface, tokens::estimate), &self.tool_rules)
+        });
         let id = CheckId::ListExpected;
         let is_violated = report
             .checks

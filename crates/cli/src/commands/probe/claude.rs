@@ -54,11 +54,11 @@ impl NetworkRules {
         definition: &MonitorDefinition,
         shared: &Dialer,
     ) -> Result<Option<Self>, TemplateError> {
-        if !definition.options.requires_public_ipv4() {
+        if !definition.requires_public_ipv4() {
             return Ok(None);
         }
         let mut definition = definition.clone();
-        definition.spec_mut().family = AddressFamily::Any;
+        definition.family = AddressFamily::Any;
         let dialer = Template::new(&definition, Usage::Local)?.dialer(shared);
         Ok(Some(Self { dialer }))
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use mcp::Plan;
 use model::expect::{Assertion, Expect, HealthSpec, OriginExpect, WebOrigin, WebOriginError};
 use model::monitor::{CallSpec, FieldError};
-use model::{Era, ListKind, MonitorSpec, Period, Profile, Revision, Step, TargetUrl};
+use model::{Era, ListKind, MonitorDefinition, Period, Profile, Revision, Step, TargetUrl};
 
 use crate::redacting_parser::redacted;
 
@@ -121,7 +121,7 @@ fn describe(problems: &[FieldError]) -> String {
 
 impl Expectations {
     /// Validates the expectations and adds them to a spec.
-    pub(crate) fn add_to(&self, spec: &mut MonitorSpec) -> Result<(), ExpectationError> {
+    pub(crate) fn add_to(&self, spec: &mut MonitorDefinition) -> Result<(), ExpectationError> {
         spec.profile = self.profile;
         spec.lists = self.lists.iter().copied().collect();
         spec.subscribe = self.subscribe;

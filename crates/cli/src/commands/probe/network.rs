@@ -3,7 +3,7 @@
 use dial::Sni;
 use http::HeaderName;
 use model::expect::{JsonPath, JsonPathError};
-use model::{ConnectTo, MonitorSpec};
+use model::{ConnectTo, MonitorDefinition};
 use probe::HostHeader;
 
 /// Options that control how the target is reached, and enable additional network checks.
@@ -44,7 +44,7 @@ pub(crate) struct NetworkArgs {
 
 impl NetworkArgs {
     /// Adds the options that a monitor also has to a spec.
-    pub(crate) fn add_to(&self, spec: &mut MonitorSpec) {
+    pub(crate) fn add_to(&self, spec: &mut MonitorDefinition) {
         spec.connect_to.clone_from(&self.connect_to);
         spec.sni = self.sni.as_ref().map(ToString::to_string);
         spec.host_header = self.host.as_ref().map(ToString::to_string);

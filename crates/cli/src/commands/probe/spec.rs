@@ -23,22 +23,23 @@ pub(crate) async fn try_monitor(
     mut definition: MonitorDefinition,
     shown: Shown,
 ) -> Result<Trial, String> {
-    if definition.spec().authorization.is_some() {
+    if definition.authorization.is_some() {
         return Err("only the agents apply `authorization`".to_owned());
     }
     let mut omitted = Usage::Local.omitted(&definition);
-    let spec = definition.spec_mut();
     // The user is waiting, and this test takes up to ten minutes.
-    if spec.idle_stream.take().is_some() {
+    if definition.idle_stream.take().is_some() {
         omitted.push("idle_stream".to_owned());
     }
-    let has_calls = !spec.calls.is_empty();
+    let has_calls = !definition.calls.is_empty();
     // Like a confirmation, a trial is an extra probe, so it makes only the calls that are safe to repeat.
-    let repeatable = model::flow::repeatable(&spec.calls);
-    let calls = std::mem::take(&mut spec.calls).into_iter().zip(repeatable);
+    let repeatable = model::flow::repeatable(&definition.calls);
+    let calls = std::mem::take(&mut definition.calls)
+        .into_iter()
+        .zip(repeatable);
     for (n, (call, is_repeatable)) in calls.enumerate() {
         if is_repeatable {
-            spec.calls.push(call);
+            definition.calls.push(call);
         } else {
             omitted.push(format!("calls.{n}"));
         }
@@ -65,7 +66,7 @@ pub(crate) async fn try_monitor(
         super::widgets::check(
             &template.dialer(&dialer),
             &job,
-            &definition.options.required_clients,
+            &definition.required_clients,
             &mut report,
             &cancel,
         )

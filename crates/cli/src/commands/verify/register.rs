@@ -4,7 +4,7 @@
 use api_types::apply::ApplyRequest;
 use api_types::monitors::{ManagedBy, Monitor, PutChange};
 use http::StatusCode;
-use model::{MonitorId, MonitorSpec, UrlSecrets, keep_url_secrets};
+use model::{MonitorDefinition, MonitorId, UrlSecrets, keep_url_secrets};
 use serde_json::{Value, json};
 
 use super::VerifyArgs;
@@ -121,8 +121,8 @@ fn compare_urls(args: &VerifyArgs, monitor: &Monitor) -> Result<Option<String>, 
         return Ok(None);
     };
     let (mut watched, mut probed) = (
-        MonitorSpec::new(stored.url.clone()),
-        MonitorSpec::new(probed),
+        MonitorDefinition::new(stored.url),
+        MonitorDefinition::new(probed),
     );
     // A key without `write` cannot see a secret in the URL. The coordinator then refuses another one.
     let is_comparable = keep_url_secrets(&monitor.id, &mut watched, Some(&probed)).is_ok();
@@ -162,7 +162,7 @@ fn is_managed_by_file(monitor: &Monitor) -> bool {
     monitor.managed_by == ManagedBy::File
 }
 
-fn has_credential(spec: &MonitorSpec) -> bool {
+fn has_credential(spec: &MonitorDefinition) -> bool {
     !spec.secrets().is_empty() || spec.authorization.is_some()
 }
 

@@ -104,7 +104,9 @@ fn tables(schemas: &Schemas) -> BTreeMap<String, String> {
     )]);
 
     let mut top = String::new();
-    for (name, field) in properties("MonitorSpec") {
+    for (name, field) in
+        properties(&<model::MonitorDefinition as schemars::JsonSchema>::schema_name())
+    {
         let row = schemas.row(name, field);
         if let Some(nested) = schemas.fields(field) {
             top += &row.replacen(&format!("`{name}`"), &format!("[`{name}`](#{name})"), 1);

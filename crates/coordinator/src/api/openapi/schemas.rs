@@ -58,7 +58,8 @@ impl Schemas {
         let mut components = self.responses.take_definitions(true);
 
         // A stored spec can lack these fields, but a response has the values that apply.
-        let spec = components.get_mut("MonitorSpec");
+        let name = <model::MonitorDefinition as schemars::JsonSchema>::schema_name();
+        let spec = components.get_mut(&*name);
         if let Some(required) = spec.and_then(|spec| spec["required"].as_array_mut()) {
             required.extend(["call_timeout", "total_timeout"].map(Value::from));
         }

@@ -9,7 +9,7 @@ use api_types::transitions::TransitionList;
 use axum::extract::DefaultBodyLimit;
 use axum::handler::Handler as _;
 use http::StatusCode;
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::verdict::Verdict;
 use serde_json::json;
 
@@ -52,7 +52,7 @@ pub(super) fn definitions() -> [Operation; 6] {
                 "Create a monitor or replace its definition. An equivalent one changes nothing.",
             )
             .with_dry_run(DRY_RUN)
-            .request_body::<MonitorSpec>()
+            .request_body::<MonitorDefinition>()
             .response::<Monitor>(CREATED)
             .response::<Monitor>(OK)
             .with_etag()

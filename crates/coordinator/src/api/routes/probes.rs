@@ -87,7 +87,7 @@ fn monitor_trial() -> Operation {
          an edited spec, and return the start of each result. Nothing is saved. The key also needs the \
          scope write.",
     )
-    .request_body::<model::MonitorSpec>()
+    .request_body::<model::MonitorDefinition>()
     .timeout(on_demand::MAX_TIMEOUT + PROBE_OVERHEAD)
     .waits()
     .response::<MonitorTrial>(OK)

@@ -217,8 +217,11 @@ fn slow_tools(view: &MonitorDetail) -> String {
 /// Describes the results that are errors, which would otherwise be hidden behind `up`.
 fn result_note(state: &AppState, monitor: &Monitor) -> String {
     let name = monitor.id.as_str();
-    let options = state.scheduling.assignments.options.get(name);
-    let mark = if options.ignore_warnings.contains(&WarningKind::ErrorResults) {
+    let mark = if monitor
+        .spec
+        .ignore_warnings
+        .contains(&WarningKind::ErrorResults)
+    {
         " (ignored)"
     } else {
         ""

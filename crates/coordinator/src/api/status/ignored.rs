@@ -14,7 +14,7 @@ pub(super) fn is_ignored(state: &AppState, monitor: &str, current: &CurrentVerdi
     let ignored = state
         .scheduling
         .assignments
-        .options
+        .preferences
         .get(monitor)
         .ignore_warnings;
     if current.verdict != Verdict::Degraded || ignored.is_empty() {
@@ -42,7 +42,7 @@ pub(in crate::api) fn mark_ignored(
     let ignored = state
         .scheduling
         .assignments
-        .options
+        .preferences
         .get(monitor)
         .ignore_warnings;
     let is_critical = |symptom| {

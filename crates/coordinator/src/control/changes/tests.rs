@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use store::MemoryStore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,7 @@ impl Fixture {
     async fn new() -> Self {
         let store = DynStore::new(MemoryStore::new(0));
         for name in ["docs", "search"] {
-            let spec = MonitorSpec::new("https://example.com/mcp".parse().unwrap());
+            let spec = MonitorDefinition::new("https://example.com/mcp".parse().unwrap());
             store
                 .put_monitor(&name.parse().unwrap(), spec)
                 .await

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::verdict::Verdict;
 use store::{Collection, MemoryStore};
 use tokio::sync::mpsc;
@@ -90,7 +90,7 @@ impl Fixture {
     async fn new(memory: MemoryStore) -> Self {
         let store = DynStore::new(memory);
         let monitor: MonitorId = "docs".parse().unwrap();
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         store.put_monitor(&monitor, spec).await.unwrap();
         Self {
             fence: store.take_shard(monitor.shard()).await.unwrap(),

@@ -1,4 +1,4 @@
-use model::{Failure, MonitorSpec, Outcome, Phase, Reason, RegionState, Step};
+use model::{Failure, MonitorDefinition, Outcome, Phase, Reason, RegionState, Step};
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
@@ -139,7 +139,7 @@ async fn replays_held_slots_after_a_restart() {
     ];
     for (n, (before, since, expected)) in table.into_iter().enumerate() {
         let store = DynStore::new(MemoryStore::new(0));
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         let put = store.put_monitor(&"docs".parse().unwrap(), spec).await;
         assert_eq!(put.unwrap().monitor.generation, 1);
         let records = [before, since].concat();
@@ -158,7 +158,7 @@ async fn replays_held_slots_after_a_restart() {
 #[tokio::test]
 async fn evidence_with_a_future_timestamp_still_expires() {
     let store = DynStore::new(MemoryStore::new(0));
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     let put = store.put_monitor(&"docs".parse().unwrap(), spec).await;
     put.unwrap();
     for agent in AGENTS {
@@ -220,7 +220,7 @@ async fn store_failures(store: &DynStore, fence: u64, agent: &str) {
 #[tokio::test]
 async fn unstored_transition_is_derived_again_after_a_restart() {
     let store = DynStore::new(MemoryStore::new(0));
-    let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     spec.accept_weak = true;
     let id: MonitorId = "docs".parse().unwrap();
     let monitor = store.put_monitor(&id, spec).await.unwrap().monitor;
@@ -276,7 +276,7 @@ async fn replays_and_removes_only_the_given_shards() {
     let [docs, mail]: [MonitorId; 2] = ["docs", "mail"].map(|name| name.parse().unwrap());
     assert_ne!(docs.shard(), mail.shard());
     for id in [&docs, &mail] {
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         states.set(&store.put_monitor(id, spec).await.unwrap().monitor, now);
     }
     store_records(&store, "a", &outcome(&Outcome::Ok), 0).await;

@@ -1,7 +1,7 @@
 use std::cell::Cell;
 
 use model::verdict::Verdict;
-use model::{MonitorSpec, Outcome, RegionState};
+use model::{MonitorDefinition, Outcome, RegionState};
 use rpc::{convert, v1};
 use store::MemoryStore;
 use verdict::Witness;
@@ -38,7 +38,7 @@ impl Fixture {
     }
 
     async fn add_monitor(&self, name: &str) {
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         let put = self.store.put_monitor(&name.parse().unwrap(), spec).await;
         self.states.set(&put.unwrap().monitor, self.now.get());
     }

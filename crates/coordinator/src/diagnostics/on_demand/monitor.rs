@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use model::monitor::Timeout;
 use model::regional::{ALL_REGIONS, Absence, RegionalProbe};
-use model::{Monitor, MonitorDefinition, MonitorSpec, Usage, required_capabilities};
+use model::{Monitor, MonitorDefinition, Usage, required_capabilities};
 use rpc::{encode_probe, v1};
 use verdict::transition::Said;
 
@@ -106,7 +106,7 @@ impl OnDemandRunner {
     }
 }
 
-fn has_secrets(spec: &MonitorSpec) -> bool {
+fn has_secrets(spec: &MonitorDefinition) -> bool {
     spec.has_credential() || !spec.headers.is_empty()
 }
 
@@ -117,7 +117,7 @@ fn select(
     assigned: &[String],
     members: &mut Vec<Candidate>,
 ) -> Option<AgentSelection> {
-    let spec = run.definition.spec();
+    let spec = &run.definition;
     if has_secrets(spec) || !assigned.is_empty() {
         members.retain(|member| assigned.contains(&member.location.agent));
     }
@@ -160,7 +160,7 @@ fn reduce(full: &MonitorDefinition, may_write: bool) -> (MonitorDefinition, Vec<
     let mut omitted = Usage::OnDemand.omitted(full);
     omitted.retain(|field| ["contract", "trace_context", "trace_header"].contains(&field.as_str()));
     // An on-demand probe has no trace.
-    spec.options.trace_header = false;
+    spec.trace_header = false;
     // This test takes longer than a person waits.
     omitted.extend(spec.idle_stream.take().map(|_| "idle_stream".to_owned()));
     if !omitted.is_empty() {

@@ -153,8 +153,6 @@ impl OnDemandRunner {
             let why = paused_report(after).detail;
             return Err(OnDemandError::TooMany { why, after });
         }
-        let options = crate::base::monitor_options::read(&self.store, &monitor.id).await?;
-        let spec = &MonitorDefinition::from_parts(spec.clone(), options);
         let (requests, budget) = self.cost(spec, agents.len())?;
         let destination = quota_destination(spec);
         let _permit = self

@@ -185,7 +185,7 @@ impl Tracer {
         }
         *cursor = next.get(BATCH_SIZE - 1).cloned().unwrap_or_default();
         for name in new.into_iter().chain(next) {
-            if self.assignments.options.get(&name).address_checks
+            if self.assignments.preferences.get(&name).address_checks
                 && let Ok(monitor) = name.parse()
             {
                 self.trace_usual(&monitor, budget).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use parking_lot::Mutex;
 use store::MemoryStore;
 use tokio::task::JoinHandle;
@@ -109,7 +109,7 @@ impl Cluster {
     /// Makes `replica` the owner of monitor `index`.
     async fn acquire(&self, replica: usize, index: usize) {
         let (intake, id) = (&self.intakes[replica], monitor(index));
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         let stored = self.store.put_monitor(&id, spec).await.unwrap().monitor;
         let now = Instant::now().into_std();
         intake.states.set(&stored, now);

@@ -1,4 +1,4 @@
-use model::{MonitorSpec, Outcome};
+use model::{MonitorDefinition, Outcome};
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
@@ -18,7 +18,7 @@ fn docs() -> model::MonitorId {
 /// Returns a store with one result for `docs`, received at the start of `hour`.
 async fn store_with_result(memory: MemoryStore, hour: u64) -> DynStore {
     let store = DynStore::new(memory);
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     store.put_monitor(&docs(), spec).await.unwrap();
     add_result(&store, hour).await;
     store

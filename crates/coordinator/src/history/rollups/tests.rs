@@ -2,7 +2,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use model::{Failure, MonitorId, MonitorSpec, Outcome, Phase, Reason, Step};
+use model::{Failure, MonitorDefinition, MonitorId, Outcome, Phase, Reason, Step};
 use prost::Message as _;
 use rpc::v1::record::Kind;
 use rpc::{convert, v1};
@@ -23,7 +23,7 @@ fn docs() -> MonitorId {
 
 async fn store() -> DynStore {
     let store = DynStore::new(MemoryStore::new(0));
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     store.put_monitor(&docs(), spec).await.unwrap();
     store
 }
@@ -163,7 +163,7 @@ async fn results_of_many_shards_count_once() {
     let ids = (0..60).map(|number| format!("m{number}").parse().unwrap());
     let ids: Vec<MonitorId> = ids.collect();
     for id in &ids {
-        let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+        let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
         store.put_monitor(id, spec).await.unwrap();
         for minute in 0..50 {
             let mut ok = outcome(&Outcome::Ok, 0, 10);

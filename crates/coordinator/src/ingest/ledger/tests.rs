@@ -1,5 +1,5 @@
 use delivery::SEQUENCES;
-use model::{MonitorId, MonitorSpec};
+use model::{MonitorDefinition, MonitorId};
 use prost::Message as _;
 use store::MemoryStore;
 use verdict::Witness;
@@ -38,7 +38,7 @@ async fn fixture() -> Fixture {
     let memory = MemoryStore::new(1);
     let store = DynStore::new(memory.clone());
     let now = tokio::time::Instant::now().into_std();
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     let monitor = store.put_monitor(&docs(), spec).await.unwrap().monitor;
     let states = MonitorStates::new(MonotonicClock::new(
         now,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{MonitorId, MonitorSpec, Outcome, Phase, Step};
+use model::{MonitorDefinition, MonitorId, Outcome, Phase, Step};
 use rpc::v1::record::Kind;
 use rpc::{combine_windows, convert, v1};
 use store::{DynStore, History as _, MemoryStore, RollupKey, Store as _};
@@ -126,7 +126,7 @@ struct Aggregates {
 /// Uploads the records as a backlog, three hours after the agent started.
 async fn aggregate(records: Vec<Kind>) -> Aggregates {
     let store = DynStore::new(MemoryStore::new(1));
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     let monitor = store.put_monitor(&docs(), spec).await.unwrap().monitor;
     let (now, age) = (
         tokio::time::Instant::now().into_std(),

@@ -4,7 +4,7 @@ use contract::{
     Standing, Surface, change_id, diff_with_findings, diff_with_findings_without,
     earlier_breaking_list, restart_breaking,
 };
-use model::MonitorOptions;
+use model::ToolRules;
 use model::contract::{ChangeClass, Drift};
 use store::StoreError;
 
@@ -93,10 +93,10 @@ impl Contracts {
         old: &str,
         new: &str,
     ) -> Result<Option<Comparison>, StoreError> {
-        let options = self.reviewer().options(monitor).await?;
+        let rules = self.reviewer().rules(monitor).await?;
         let key = format!(
             "{old} {new} {:?} {:?} {}",
-            options.required_clients, options.ignore_tools, options.ignore_instructions
+            rules.required_clients, rules.ignore_tools, rules.ignore_instructions
         );
         if let Some(known) = self.comparisons.get(&key) {
             return Ok(Some(known));
@@ -111,7 +111,7 @@ impl Contracts {
             lists.push(surface);
         }
         let compared = tokio::task::spawn_blocking(move || match &lists[..] {
-            [old, new] => Some(compare(old, new, &options)),
+            [old, new] => Some(compare(old, new, &rules)),
             _ => None,
         });
         let found = compared
@@ -121,17 +121,17 @@ impl Contracts {
     }
 }
 
-fn compare(old: &Surface, new: &Surface, options: &MonitorOptions) -> Comparison {
-    let is_ignored = |tool: &str| options.ignores_tool(tool);
-    let drift = diff_with_findings(old, new, options);
-    let unignored = if options.ignore_tools.is_empty() {
+fn compare(old: &Surface, new: &Surface, rules: &ToolRules) -> Comparison {
+    let is_ignored = |tool: &str| rules.ignores_tool(tool);
+    let drift = diff_with_findings(old, new, rules);
+    let unignored = if rules.ignore_tools.is_empty() {
         drift.clone()
     } else {
-        diff_with_findings_without(old, new, options, is_ignored)
+        diff_with_findings_without(old, new, rules, is_ignored)
     };
 
     Comparison {
-        id: change_id(old, new, options),
+        id: change_id(old, new, rules),
         drift,
         unignored,
     }

@@ -5,17 +5,16 @@ use std::sync::Arc;
 
 use contract::{Standing, add_growth, review, with_requirements};
 use model::contract::Drift;
-use model::{MonitorOptions, ToolReview};
-use store::{DynStore, StoreError};
+use model::{MonitorId, ToolReview, ToolRules};
+use store::{DynStore, Store as _, StoreError};
 
 use super::{MAX_GROUP, RETRY_DELAY, load_tool_list};
-use crate::base::monitor_options::OPTIONS;
 use crate::status::monitor_states::MonitorStates;
 
 pub(crate) struct Reviewer<'a> {
     store: &'a DynStore,
     states: &'a MonitorStates,
-    prefetched: BTreeMap<String, Option<MonitorOptions>>,
+    prefetched: BTreeMap<String, ToolRules>,
 }
 
 impl<'a> Reviewer<'a> {
@@ -27,12 +26,27 @@ impl<'a> Reviewer<'a> {
         }
     }
 
-    /// Reads the options of `monitors` with one query. If that fails, each is read when it is needed.
+    /// Reads the rules of `monitors` with one query. If that fails, each is read when it is needed.
     pub(super) async fn prefetch(mut self, monitors: &[String]) -> Self {
-        if let Ok(options) = OPTIONS.get_all(self.store, monitors).await {
-            self.prefetched = monitors.iter().cloned().zip(options).collect();
+        if let Ok(rules) = self.read_rules(monitors).await {
+            self.prefetched = rules;
         }
         self
+    }
+
+    /// Returns the rules of those of `monitors` that exist.
+    async fn read_rules(
+        &self,
+        monitors: &[String],
+    ) -> Result<BTreeMap<String, ToolRules>, StoreError> {
+        let ids: Vec<MonitorId> = monitors
+            .iter()
+            .filter_map(|name| name.parse().ok())
+            .collect();
+        let found = self.store.read_monitors(&ids).await?.into_iter().flatten();
+        Ok(found
+            .map(|monitor| (monitor.id.to_string(), monitor.spec.tool_rules()))
+            .collect())
     }
 
     /// Updates some of the queued monitors. Returns `true` if more may be waiting.
@@ -58,12 +72,11 @@ impl<'a> Reviewer<'a> {
         true
     }
 
-    /// Updates those of the sorted `monitors` whose verdict depends on a review, so that a restart is
+    /// Updates those of `monitors` whose verdict depends on a review, so that a restart is
     /// not a recovery.
     pub(super) async fn update_required(&self, monitors: &[String]) -> Result<(), StoreError> {
-        let all: BTreeMap<String, MonitorOptions> = OPTIONS.scan(self.store, "").collect().await?;
-        for (monitor, options) in all {
-            if options.has_tool_requirements() && monitors.binary_search(&monitor).is_ok() {
+        for (monitor, rules) in self.read_rules(monitors).await? {
+            if rules.has_requirements() {
                 self.update(&monitor).await?;
             }
         }
@@ -113,7 +126,7 @@ impl<'a> Reviewer<'a> {
         let Some(plain) = self.of_list(monitor, fingerprint).await? else {
             return Ok(None);
         };
-        let judged = with_requirements(ToolReview::clone(&plain), &self.options(monitor).await?);
+        let judged = with_requirements(ToolReview::clone(&plain), &self.rules(monitor).await?);
         Ok(Some(if judged == *plain {
             plain
         } else {
@@ -133,21 +146,24 @@ impl<'a> Reviewer<'a> {
             self.of_list(monitor, old).await?,
             self.of_list(monitor, new).await?,
         ) {
-            let options = self.options(monitor).await?;
+            let rules = self.rules(monitor).await?;
             for drift in drifts {
-                add_growth(drift, old.tokens, new.tokens, &options);
+                add_growth(drift, old.tokens, new.tokens, &rules);
             }
         }
         Ok(())
     }
 
-    /// Reads the store, because only the leader has the options in memory.
-    pub(super) async fn options(&self, monitor: &str) -> Result<MonitorOptions, StoreError> {
-        let options = match self.prefetched.get(monitor) {
-            Some(options) => options.clone(),
-            None => OPTIONS.get(self.store, monitor).await?,
+    /// Reads the store, because only the leader has the rules in memory.
+    pub(super) async fn rules(&self, monitor: &str) -> Result<ToolRules, StoreError> {
+        let rules = match self.prefetched.get(monitor) {
+            Some(rules) => Some(rules.clone()),
+            None => self
+                .read_rules(&[monitor.to_owned()])
+                .await?
+                .remove(monitor),
         };
-        Ok(options.unwrap_or_default())
+        Ok(rules.unwrap_or_default())
     }
 
     async fn of_list(

@@ -43,6 +43,7 @@ pub(crate) async fn restore_shards(
     shards: &[u16],
 ) -> Result<(), StoreError> {
     let now = tokio::time::Instant::now().into_std();
+    let reviewer = &super::Reviewer::new(store, states);
     let mut names = states.shards(shards).names().await;
     names.sort_unstable();
     let restore = |monitors: Vec<String>| async move {
@@ -53,6 +54,7 @@ pub(crate) async fn restore_shards(
                 states.contract_queue.request_review(monitor);
             }
         }
+        reviewer.update_required(&monitors).await?;
         yield_after_slice().await;
         Ok::<(), StoreError>(())
     };
@@ -60,9 +62,7 @@ pub(crate) async fn restore_shards(
     let pages = stream::iter(pages).map(Ok);
     pages
         .try_for_each_concurrent(CONCURRENT_READS, restore)
-        .await?;
-    let reviewer = super::Reviewer::new(store, states);
-    reviewer.update_required(&names).await
+        .await
 }
 
 /// A tool list that is about to be stored.
@@ -227,7 +227,7 @@ pub(crate) async fn delete(store: &DynStore, id: &MonitorId) -> Result<(), Store
 mod tests {
     use super::*;
     use crate::base::clock::MonotonicClock;
-    use model::{Monitor, MonitorSpec};
+    use model::{Monitor, MonitorDefinition};
     use store::MemoryStore;
 
     #[tokio::test]
@@ -260,7 +260,7 @@ mod tests {
         let here = Monitor {
             id: "here".parse().unwrap(),
             generation: 1,
-            spec: MonitorSpec::new("https://a/mcp".parse().unwrap()),
+            spec: MonitorDefinition::new("https://a/mcp".parse().unwrap()),
         };
         states.set(&here, now);
         restore(&store, &states).await.unwrap();

@@ -1,25 +1,26 @@
 //! Reads and stores a batch of monitors with a fixed number of store calls.
 
-use model::{Monitor, MonitorDefinition, MonitorId, MonitorOptions};
+use model::{Monitor, MonitorDefinition, MonitorId};
+use store::monitor_rows::{self, OPTIONS, are_options_readable};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use super::{FILE_MARKER, Registry};
 use crate::access::audit::{Call, journal};
-use crate::base::monitor_options::OPTIONS;
 use crate::monitors::entries;
 use crate::monitors::ownership::{OWNERSHIP, Ownership};
 use crate::scheduling::placement::Update;
-use crate::status::monitor_states::probe_hash;
+use crate::status::monitor_states::{options_hash, probe_hash};
 
 /// What the store has under a monitor's name.
 #[derive(Debug, Default)]
 pub(super) struct Stored {
     pub(super) monitor: Option<Monitor>,
-    pub(super) options: MonitorOptions,
     pub(super) ownership: Ownership,
     pub(super) is_from_file: bool,
-    /// Whether the options or the ownership are defaults because their row cannot be decoded.
-    pub(super) needs_repair: bool,
+    /// The row of options that cannot be decoded, so that the monitor has the defaults.
+    unreadable_options: Option<Vec<u8>>,
+    /// Whether the ownership is the default because its row cannot be decoded.
+    is_ownership_unreadable: bool,
 }
 
 impl Stored {
@@ -28,7 +29,7 @@ impl Stored {
         let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
         let (monitors, options, owners, marks) = tokio::try_join!(
             store.read_monitors(ids),
-            store.read_entries(OPTIONS.collection(), &names),
+            store.read_entries(OPTIONS, &names),
             store.read_entries(OWNERSHIP.collection(), &names),
             store.read_entries(Kind::Managed.into(), &names),
         )?;
@@ -36,14 +37,13 @@ impl Stored {
         let stored = rows
             .zip(&names)
             .map(|((((monitor, options), ownership), mark), name)| {
-                let options = options.map(|row| OPTIONS.decode(name, &row)).transpose()?;
                 let ownership = ownership
                     .map(|row| OWNERSHIP.decode(name, &row))
                     .transpose()?;
                 Ok(Self {
                     monitor,
-                    needs_repair: options == Some(None) || ownership == Some(None),
-                    options: options.flatten().unwrap_or_default(),
+                    unreadable_options: options.filter(|row| !are_options_readable(row)),
+                    is_ownership_unreadable: ownership == Some(None),
                     ownership: ownership.flatten().unwrap_or_default(),
                     is_from_file: mark.is_some(),
                 })
@@ -51,9 +51,8 @@ impl Stored {
         stored.collect()
     }
 
-    pub(super) fn definition(&self) -> Option<MonitorDefinition> {
-        let spec = self.monitor.as_ref()?.spec.clone();
-        Some(MonitorDefinition::from_parts(spec, self.options.clone()))
+    pub(super) fn definition(&self) -> Option<&MonitorDefinition> {
+        Some(&self.monitor.as_ref()?.spec)
     }
 }
 
@@ -63,6 +62,8 @@ pub(super) struct Write {
     pub(super) id: MonitorId,
     pub(super) before: Stored,
     pub(super) definition: MonitorDefinition,
+    /// Whether a user has given the whole definition. Only that may replace rows that cannot be decoded.
+    pub(super) is_whole: bool,
     pub(super) ownership: Ownership,
     pub(super) is_from_file: bool,
     /// The change as the audit log describes it.
@@ -72,19 +73,23 @@ pub(super) struct Write {
 impl Write {
     /// Returns whether the monitor exists, and its probes will do and accept the same as before.
     pub(super) fn keeps_probe(&self) -> bool {
-        let (spec, options) = self.definition.clone().into_parts();
-        let before = self.before.monitor.as_ref();
-        before.is_some_and(|before| probe_hash(&before.spec) == probe_hash(&spec))
-            && self.before.options.probes_like(&options)
+        let hashes = |spec| (probe_hash(spec), options_hash(spec));
+        self.before.definition().map(hashes) == Some(hashes(&self.definition))
     }
 
     /// Adds the entries that change to `entries`.
     fn stage(&self, mut entries: Transaction) -> Result<Transaction, StoreError> {
-        let (id, options) = (self.id.as_str(), &self.definition.options);
-        if *options != self.before.options || self.before.needs_repair {
-            entries = OPTIONS.write(entries, id, (!options.is_default()).then_some(options))?;
+        let id = self.id.as_str();
+        if let Some(unreadable) = &self.before.unreadable_options {
+            let row = if self.is_whole {
+                monitor_rows::split(&self.definition)?.options
+            } else {
+                Some(unreadable.clone())
+            };
+            entries = entries.write(OPTIONS, id, row);
         }
-        if self.ownership != self.before.ownership || self.before.needs_repair {
+        let repairs_ownership = self.is_whole && self.before.is_ownership_unreadable;
+        if self.ownership != self.before.ownership || repairs_ownership {
             let row = (self.ownership != Ownership::default()).then_some(&self.ownership);
             entries = OWNERSHIP.write(entries, id, row)?;
         }
@@ -101,15 +106,13 @@ impl Registry {
     /// generations in order. The caller must hold the write lock.
     pub(super) async fn save(&self, writes: Vec<Write>) -> Result<Vec<u64>, StoreError> {
         let (mut generations, mut changed) = (Vec::new(), Vec::new());
-        for (monitor, options) in self.commit(writes).await? {
+        for monitor in self.commit(writes).await? {
             generations.push(monitor.generation);
             if !self.is_applied(&monitor) {
-                let applied = &self.assigner.assignments.options;
-                let is_edited = !applied.get(monitor.id.as_str()).probes_like(&options);
+                let is_edited = self.assigner.assignments.has_other_options(&monitor);
                 if is_edited {
                     self.credentials.record_access_edit(&monitor.id);
                 }
-                applied.set(&monitor.id, options);
                 self.publish(&monitor);
                 if is_edited {
                     self.assigner
@@ -130,18 +133,14 @@ impl Registry {
 
     /// Passes a stored monitor to the components that hold a part of its spec.
     pub(crate) fn publish(&self, monitor: &Monitor) {
-        let options = self.assigner.assignments.options.get(monitor.id.as_str());
-        self.assigner
-            .placement
-            .send(Update::spec(monitor.clone(), &options));
+        let preferences = &self.assigner.assignments.preferences;
+        preferences.set(&monitor.id, (&monitor.spec).into());
+        self.assigner.placement.send(Update::spec(monitor.clone()));
         self.credentials.set(monitor);
         self.maintenance.schedule.set(monitor);
     }
 
-    async fn commit(
-        &self,
-        writes: Vec<Write>,
-    ) -> Result<Vec<(Monitor, MonitorOptions)>, StoreError> {
+    async fn commit(&self, writes: Vec<Write>) -> Result<Vec<Monitor>, StoreError> {
         let new = writes.iter().filter(|it| it.before.monitor.is_none());
         let new = Vec::from_iter(new.map(|it| it.id.to_string()));
         let mut entries = entries::clear_contracts(&self.store, &new).await?;
@@ -156,14 +155,14 @@ impl Registry {
         let (mut specs, mut all) = (Vec::new(), Vec::new());
         for write in writes {
             entries = write.stage(entries)?;
-            let ((spec, options), before) = (write.definition.into_parts(), write.before);
-            let unchanged = before
+            let unchanged = write
+                .before
                 .monitor
-                .filter(|it| it.spec == spec && before.options == options);
+                .filter(|monitor| monitor.spec == write.definition);
             if unchanged.is_none() {
-                specs.push((write.id, spec));
+                specs.push((write.id, write.definition));
             }
-            all.push((unchanged, options));
+            all.push(unchanged);
         }
         let mut stored = Vec::new().into_iter();
         if !specs.is_empty() || !entries.is_empty() {
@@ -173,9 +172,9 @@ impl Registry {
                 .await?
                 .into_iter();
         }
-        let all = all.into_iter().filter_map(|(unchanged, options)| {
-            Some((unchanged.or_else(|| stored.next())?, options))
-        });
+        let all = all
+            .into_iter()
+            .filter_map(|unchanged| unchanged.or_else(|| stored.next()));
         Ok(all.collect())
     }
 }

@@ -3,9 +3,7 @@
 use api_types::monitors::PutChange;
 use http::StatusCode;
 use model::monitor::FieldChange;
-use model::{
-    Monitor, MonitorDefinition, MonitorId, MonitorOptions, export_problem, keep_url_secrets,
-};
+use model::{Monitor, MonitorDefinition, MonitorId, export_problem, keep_url_secrets};
 use store::Store as _;
 
 use super::batch::{Stored, Write};
@@ -42,7 +40,6 @@ pub(crate) struct PutItem {
 pub(crate) struct Applied {
     /// The resulting monitor. After a dry run it has its previous generation, or 0 if it is new.
     pub(crate) monitor: Monitor,
-    pub(crate) options: MonitorOptions,
     pub(crate) change: PutChange,
     pub(crate) fields: Vec<FieldChange>,
     pub(crate) ownership: Ownership,
@@ -65,10 +62,8 @@ impl Applied {
         Write {
             id: self.monitor.id.clone(),
             before,
-            definition: MonitorDefinition::from_parts(
-                self.monitor.spec.clone(),
-                self.options.clone(),
-            ),
+            definition: self.monitor.spec.clone(),
+            is_whole: true,
             ownership: self.ownership.clone(),
             // The API takes over a monitor from a directory that is no longer configured.
             is_from_file: false,
@@ -173,14 +168,11 @@ impl Registry {
         let write = Write {
             call: is_changed.then(|| Call::new(action, id.as_str(), StatusCode::OK)),
             id: id.clone(),
-            definition: MonitorDefinition::from_parts(monitor.spec.clone(), before.options.clone()),
+            definition: monitor.spec.clone(),
+            is_whole: false,
             ownership,
             is_from_file: before.is_from_file,
-            // Only a whole definition may replace unreadable options.
-            before: Stored {
-                needs_repair: false,
-                ..before
-            },
+            before,
         };
         monitor.generation = self.save(vec![write]).await?.pop().unwrap_or_default();
         Ok((monitor, is_changed))
@@ -209,18 +201,16 @@ impl Registry {
         known: &Stored,
         options: PutOptions<'_>,
     ) -> Result<Applied, RegistryError> {
-        let (id, mut spec, stored) = (item.id, item.spec, known.definition());
+        let (id, mut spec, before) = (item.id, item.spec, known.definition());
         let generation = known.monitor.as_ref().map_or(0, |it| it.generation);
         match item.if_generation {
-            Some(0) if stored.is_some() => return Err(RegistryError::Exists(id)),
+            Some(0) if before.is_some() => return Err(RegistryError::Exists(id)),
             Some(wanted) if wanted != generation => return Err(RegistryError::Outdated(id)),
             Some(_) | None => {}
         }
-        let before = stored.as_ref();
-        keep_url_secrets(&id, spec.spec_mut(), stored.as_deref()).map_err(RegistryError::Fields)?;
+        keep_url_secrets(&id, &mut spec, before).map_err(RegistryError::Fields)?;
         if options.keeps_secrets {
-            spec.keep_secrets(stored.as_deref())
-                .map_err(RegistryError::Fields)?;
+            spec.keep_secrets(before).map_err(RegistryError::Fields)?;
         }
         if let Some(before) = before {
             spec.keep_default_timeouts(before);
@@ -258,14 +248,12 @@ impl Registry {
             Some(before) if *before == spec && !is_adopted => PutChange::Unchanged,
             Some(_) => PutChange::Changed,
         };
-        let (spec, options) = spec.into_parts();
         Ok(Applied {
             monitor: Monitor {
                 id,
                 generation,
                 spec,
             },
-            options,
             change,
             fields,
             ownership,

@@ -51,20 +51,17 @@ impl Registry {
         for (id, before) in ids.iter().zip(Stored::read(&self.store, ids).await?) {
             // A file still says what its author has set.
             let is_in_file = before.is_from_file && self.has_directory;
-            if let Some(mut definition) = before.definition().filter(|_| !is_in_file)
+            if let Some(mut definition) = before.definition().filter(|_| !is_in_file).cloned()
                 && definition.unset_former_default_timeouts()
             {
                 writes.push(Write {
                     id: id.clone(),
                     definition,
+                    is_whole: false,
                     ownership: before.ownership.clone(),
                     is_from_file: before.is_from_file,
                     call: None,
-                    // Only a whole definition may replace unreadable options.
-                    before: Stored {
-                        needs_repair: false,
-                        ..before
-                    },
+                    before,
                 });
             }
         }

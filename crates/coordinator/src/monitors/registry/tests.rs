@@ -53,11 +53,7 @@ async fn a_retry_applies_a_monitor_that_a_failed_write_has_stored() {
         let registry = registry();
         for url in ["https://created/mcp", "https://changed/mcp"] {
             let spec = MonitorDefinition::new(url.parse().unwrap());
-            let stored = registry
-                .store
-                .put_monitor(&id, spec.spec().clone())
-                .await
-                .unwrap();
+            let stored = registry.store.put_monitor(&id, spec.clone()).await.unwrap();
             if is_file {
                 let mark = Transaction::new().put(Kind::Managed, "docs", FILE_MARKER.to_vec());
                 assert!(registry.store.commit(mark).await.unwrap().is_committed());

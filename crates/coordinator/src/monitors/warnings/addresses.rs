@@ -3,14 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use dial::{AddressPolicy, Allow, Origin};
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use url::Host;
 
 use super::list;
 
 /// Returns why an agent with the list `allow` may not connect to the target, and the value of
 /// `--allow` that permits it. Only a probe can show this for most host names.
-pub(super) fn blocked(spec: &MonitorSpec, allow: &[Allow]) -> Option<(String, String)> {
+pub(super) fn blocked(spec: &MonitorDefinition, allow: &[Allow]) -> Option<(String, String)> {
     if !spec.connect_to.is_empty() {
         return None;
     }

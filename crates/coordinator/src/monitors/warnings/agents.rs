@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api_types::HostFault;
 use model::monitor::{FieldError, OutageRule};
 use model::verdict::Fault;
-use model::{Monitor, MonitorSpec, Outcome, Reason};
+use model::{Monitor, MonitorDefinition, Outcome, Reason};
 use verdict::Witness;
 
 use super::addresses::{blocked, is_loopback};
@@ -44,7 +44,11 @@ pub(crate) struct Watcher {
 }
 
 /// Returns the warnings about a monitor's agents, of which `independent` are independent agents.
-pub(crate) fn warnings(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> Vec<Warning> {
+pub(crate) fn warnings(
+    spec: &MonitorDefinition,
+    agents: &[Watcher],
+    independent: u32,
+) -> Vec<Warning> {
     let reach = reach_warning(spec, agents)
         .or_else(|| unknown_allow_list(spec, agents).map(Warning::from))
         .or_else(|| private_name(spec, agents).map(Warning::from));
@@ -53,7 +57,7 @@ pub(crate) fn warnings(spec: &MonitorSpec, agents: &[Watcher], independent: u32)
 }
 
 /// Returns a warning if all agents, or some because of their settings, give no usable results.
-fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<Warning> {
+fn reach_warning(spec: &MonitorDefinition, agents: &[Watcher]) -> Option<Warning> {
     let any_obstacle = |agent: &Watcher| agent.obstacle(spec).or_else(|| agent.absence());
     if agents.iter().all(|agent| any_obstacle(agent).is_some()) {
         let cause = obstacles(spec, agents)?;
@@ -75,7 +79,7 @@ fn reach_warning(spec: &MonitorSpec, agents: &[Watcher]) -> Option<Warning> {
 }
 
 /// Lists the agents that give no usable results, with the causes and their fixes.
-pub(crate) fn obstacles(spec: &MonitorSpec, agents: &[Watcher]) -> Option<String> {
+pub(crate) fn obstacles(spec: &MonitorDefinition, agents: &[Watcher]) -> Option<String> {
     by_cause(agents, |it| it.obstacle(spec).or_else(|| it.absence()))
 }
 
@@ -135,7 +139,7 @@ impl Watcher {
     }
 
     /// Returns why this agent cannot probe the monitor, with the fix.
-    fn obstacle(&self, spec: &MonitorSpec) -> Option<String> {
+    fn obstacle(&self, spec: &MonitorDefinition) -> Option<String> {
         let program = self.program();
         if let Some(problem) = &self.rejection {
             return Some(format!(
@@ -171,7 +175,7 @@ impl Watcher {
     }
 
     /// Returns why this agent's address policy blocks the server, with the fix.
-    fn address_obstacle(&self, spec: &MonitorSpec) -> Option<String> {
+    fn address_obstacle(&self, spec: &MonitorDefinition) -> Option<String> {
         let program = self.program();
         let file = if self.is_local {
             ""
@@ -292,7 +296,7 @@ impl Watcher {
 
 /// Returns a warning if the target needs `--allow`, and an agent that does not report its list has
 /// not probed it yet.
-fn unknown_allow_list(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
+fn unknown_allow_list(spec: &MonitorDefinition, agents: &[Watcher]) -> Option<FieldError> {
     let (problem, network) = blocked(spec, &[])?;
     let cause = by_cause(agents, |agent| {
         let is_unknown = agent.settings.allow.is_none() && agent.last_probe.is_none();
@@ -306,7 +310,7 @@ fn unknown_allow_list(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldErr
 
 /// Returns a warning if the target has a private host name, and an agent that is not known to allow
 /// any private network has not probed it yet.
-fn private_name(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
+fn private_name(spec: &MonitorDefinition, agents: &[Watcher]) -> Option<FieldError> {
     let name = spec.url.as_url().domain()?.trim_end_matches('.');
     let is_private = PRIVATE_SUFFIXES
         .into_iter()
@@ -329,7 +333,11 @@ fn private_name(spec: &MonitorSpec, agents: &[Watcher]) -> Option<FieldError> {
 }
 
 /// Returns a warning if some agents cannot confirm that their own network works.
-fn canary_warning(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> Option<Warning> {
+fn canary_warning(
+    spec: &MonitorDefinition,
+    agents: &[Watcher],
+    independent: u32,
+) -> Option<Warning> {
     if spec.policy.rule != OutageRule::Quorum {
         return None; // The other rules ignore self-tests.
     }
@@ -361,8 +369,8 @@ mod tests {
 
     use super::*;
 
-    fn spec(url: &str) -> MonitorSpec {
-        MonitorSpec::new(url.parse().unwrap())
+    fn spec(url: &str) -> MonitorDefinition {
+        MonitorDefinition::new(url.parse().unwrap())
     }
 
     /// Returns a connected agent with a full self-test and an empty allow list.
@@ -379,7 +387,7 @@ mod tests {
         }
     }
 
-    fn details(spec: &MonitorSpec, agents: &[Watcher], independent: u32) -> String {
+    fn details(spec: &MonitorDefinition, agents: &[Watcher], independent: u32) -> String {
         let found = warnings(spec, agents, independent).into_iter();
         found.map(|warning| warning.text.detail + "\n").collect()
     }

@@ -35,11 +35,10 @@ pub(super) struct Pending {
 impl Assigner {
     /// Records the spec of a loaded or changed monitor in the budgets, and prepares its assignment.
     pub(super) fn pending(&self, monitor: &Monitor, current: Vec<String>) -> Pending {
-        let definition = self.assignments.options.definition(monitor);
-        self.budgets.set(&monitor.id, &definition, current.len());
+        self.budgets.set(&monitor.id, &monitor.spec, current.len());
         Pending {
             id: monitor.id.clone(),
-            definition: Arc::new(Definition::of(monitor.generation, &definition)),
+            definition: Arc::new(Definition::of(monitor.generation, &monitor.spec)),
             current,
             ordinals: Vec::new(),
             is_outdated: true,

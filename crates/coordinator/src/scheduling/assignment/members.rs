@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::HostFault;
-use model::{MonitorDefinition, MonitorSpec, required_capabilities};
+use model::{MonitorDefinition, required_capabilities};
 use schedule::{Candidate, Pool};
 use verdict::Witness;
 
@@ -99,7 +99,7 @@ impl Members {
     }
 
     /// Returns the agents that a monitor's `regions` and `agent_labels` select.
-    pub(crate) fn selected_by(&self, spec: &MonitorSpec) -> impl Iterator<Item = &Location> {
+    pub(crate) fn selected_by(&self, spec: &MonitorDefinition) -> impl Iterator<Item = &Location> {
         let regions = RegionFilter::new(&spec.regions);
         let all = self.locations.values();
         all.filter(move |location| is_eligible(&regions, &spec.agent_labels, location))

@@ -39,10 +39,10 @@ pub(super) async fn histories(
 }
 
 impl Assigner {
-    /// Loads the agents and the monitors' options at startup. An agent's silence continues where
+    /// Loads the agents and the monitors' preferences at startup. An agent's silence continues where
     /// the coordinator stopped, so one that was connected has its full time to reconnect.
     pub(crate) async fn restore_agents(&self) -> Result<(), StoreError> {
-        self.assignments.options.load(&self.store).await?;
+        self.assignments.preferences.load(&self.store).await?;
         self.fleet
             .restore_capabilities(capabilities::read(&self.store).await?);
         let graces = graces::read(&self.store).await?;
@@ -156,11 +156,10 @@ impl Assigner {
                 continue;
             };
             let (id, configured) = (&monitor.id, monitor.spec.interval.duration());
-            let options = self.assignments.options.get(id.as_str());
-            self.placement.send(Update::spec(monitor.clone(), &options));
+            self.placement.send(Update::spec(monitor.clone()));
             self.send_history(monitor, &ordinals, previous);
             let agents = self.assignments.watchers(id).unwrap_or_default();
-            let selector = Selector::of(&self.assignments.options.definition(monitor));
+            let selector = Selector::of(&monitor.spec);
             self.placement.send(Update::Agents {
                 id: id.clone(),
                 unjudged_steps: members.unjudged_steps(&selector, &agents),

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use model::{MonitorDefinition, MonitorId};
+use model::MonitorId;
 use store::{DynStore, Store as _, StoreError};
 
 use super::batch::ASSIGNMENTS;
 use super::restore::histories;
 use super::{Members, Selector};
-use crate::base::monitor_options::OPTIONS;
 use crate::base::sync::yield_after_slice;
 use crate::base::table::{OnCorrupt, Table};
 use crate::fleet::capabilities;
@@ -70,23 +69,20 @@ impl StoredPlacement {
     ) -> Result<Vec<[Update; 3]>, StoreError> {
         let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
         let others = async {
-            let options = OPTIONS.get_all(store, &names).await?;
             let chosen = ASSIGNMENTS.get_all(store, &names).await?;
-            Ok((options, histories(store, ids).await?, chosen))
+            Ok((histories(store, ids).await?, chosen))
         };
-        let (monitors, (options, histories, chosen)) =
-            tokio::try_join!(store.read_monitors(ids), others)?;
+        let (monitors, (histories, chosen)) = tokio::try_join!(store.read_monitors(ids), others)?;
         let (mut pools, mut updates) = (BTreeMap::new(), Vec::with_capacity(ids.len()));
-        let rows = monitors.into_iter().zip(options).zip(histories).zip(chosen);
-        for (((monitor, options), (ordinals, previous)), chosen) in rows {
+        let rows = monitors.into_iter().zip(histories).zip(chosen);
+        for ((monitor, (ordinals, previous)), chosen) in rows {
             let Some(monitor) = monitor else {
                 continue;
             };
             let (id, interval) = (monitor.id.clone(), monitor.spec.interval.duration());
-            let definition =
-                MonitorDefinition::from_parts(monitor.spec.clone(), options.unwrap_or_default());
+            let definition = &monitor.spec;
             let pool = pools
-                .entry(Selector::of(&definition))
+                .entry(Selector::of(definition))
                 .or_insert_with_key(|selector| self.members.pool(selector));
             let agents = match usize::try_from(definition.max_agents) {
                 Ok(limit) if limit > 0 && !definition.is_paused() => {
@@ -97,9 +93,9 @@ impl StoredPlacement {
             let witnesses = self.members.witnesses(&agents);
             let unjudged_steps = self
                 .members
-                .unjudged_steps(&Selector::of(&definition), &agents);
+                .unjudged_steps(&Selector::of(definition), &agents);
             updates.push([
-                Update::spec(monitor, &definition.options),
+                Update::spec(monitor),
                 Update::History {
                     id: id.clone(),
                     interval,

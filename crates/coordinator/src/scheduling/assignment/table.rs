@@ -6,14 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use api_types::statuses::OnlyChecks;
 use model::{Monitor, MonitorId};
 use parking_lot::{Mutex, MutexGuard};
 use verdict::Witness;
 
+use super::preferences::PreferenceIndex;
 use super::{Members, Outdated};
-use crate::base::monitor_options::AppliedOptions;
 use crate::base::sync::Latch;
 use crate::scheduling::planner::Definition;
+use crate::status::monitor_states::options_hash;
 use subscription::Stream;
 
 pub(crate) use subscription::{Scheduled, Subscription};
@@ -22,7 +24,7 @@ pub(crate) use subscription::{Scheduled, Subscription};
 #[derive(Debug, Default)]
 pub(crate) struct Assignments {
     index: Mutex<Index>,
-    pub(crate) options: AppliedOptions,
+    pub(crate) preferences: PreferenceIndex,
     /// Opens when every stored monitor is in memory. Until then, a missing one may still exist.
     pub(crate) loaded: Latch,
 }
@@ -89,12 +91,22 @@ impl Assignments {
         self.lock().monitors.contains_key(monitor)
     }
 
+    /// Returns where a monitor's probes stop, unless they go further.
+    pub(crate) fn only_checks(&self, monitor: &MonitorId) -> Option<OnlyChecks> {
+        self.lock().monitors.get(monitor)?.definition.only_checks
+    }
+
     /// Returns whether a monitor's probes end at the server's login.
     pub(crate) fn checks_only_login(&self, monitor: &MonitorId) -> bool {
-        self.lock()
-            .monitors
-            .get(monitor)
-            .is_some_and(|it| it.definition.checks_only_login)
+        self.only_checks(monitor) == Some(OnlyChecks::Login)
+    }
+
+    /// Returns whether the schedules have a monitor with other options for its probes.
+    pub(crate) fn has_other_options(&self, monitor: &Monitor) -> bool {
+        let hash = options_hash(&monitor.spec);
+        let index = self.lock();
+        let entry = index.monitors.get(&monitor.id);
+        entry.is_some_and(|entry| entry.definition.options_hash != hash)
     }
 
     /// Returns whether the schedules have this generation of a monitor.
@@ -327,11 +339,11 @@ impl Assignments {
         let monitor = Monitor {
             id: id.clone(),
             generation: 1,
-            spec: model::MonitorSpec::new("https://a/mcp".parse().unwrap()),
+            spec: model::MonitorDefinition::new("https://a/mcp".parse().unwrap()),
         };
         self.set(
             id,
-            Arc::new(Definition::of(monitor.generation, &monitor.spec.into())),
+            Arc::new(Definition::of(monitor.generation, &monitor.spec)),
             agents,
             false,
             &[],

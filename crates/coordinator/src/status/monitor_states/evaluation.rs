@@ -5,8 +5,9 @@ mod agents;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
+use model::monitor::OPTIONS;
 use model::monitor::Timeout;
-use model::{MonitorSpec, RegionState, Step, affects_result};
+use model::{MonitorDefinition, RegionState, Step, affects_result};
 use verdict::evaluator::CurrentVerdict;
 use verdict::transition::Share;
 use verdict::{
@@ -50,7 +51,7 @@ pub(crate) struct Confirmation {
 }
 
 /// Builds an evaluator's policy from a monitor's spec.
-pub(super) fn policy(spec: &MonitorSpec, interval: Duration) -> Policy {
+pub(super) fn policy(spec: &MonitorDefinition, interval: Duration) -> Policy {
     // Evidence identifies tools, not calls, so a tool that is called twice is evaluated once.
     let mut calls: Vec<Call> = Vec::new();
     for (call, is_repeatable) in spec.calls.iter().zip(model::flow::repeatable(&spec.calls)) {
@@ -131,7 +132,7 @@ impl State {
 }
 
 impl MonitorStates {
-    /// Records an edit that [`probe_hash`] cannot detect, because it is outside the spec.
+    /// Records an edit that [`probe_hash`] cannot detect, because it changes only options.
     pub(crate) fn record_probe_edit(&self, monitor: &str) {
         if let Some(entry) = self.lock().monitors.get_mut(monitor) {
             handle_probe_edit(&mut entry.evaluator);
@@ -269,8 +270,21 @@ impl MonitorStates {
     }
 }
 
-/// Returns a hash of the settings that decide whether a probe succeeds.
-pub(crate) fn probe_hash(spec: &MonitorSpec) -> u64 {
+/// Returns a hash of the options that decide what a probe does and accepts.
+pub(crate) fn options_hash(spec: &MonitorDefinition) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (
+        spec.probe_options(),
+        spec.login_check,
+        spec.watches_results(),
+    )
+        .hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns a hash of the other fields that decide whether a probe succeeds. A leader does not send the
+/// options to the replica that owns the monitor.
+pub(crate) fn probe_hash(spec: &MonitorDefinition) -> u64 {
     // Migrating these timeouts must not count as an edit, which would reset the monitor's state.
     let mut spec = spec.clone();
     spec.unset_former_default_timeouts();
@@ -280,7 +294,7 @@ pub(crate) fn probe_hash(spec: &MonitorSpec) -> u64 {
     );
     let fields = all.as_object().into_iter().flatten();
     fields
-        .filter(|(name, _)| affects_result(name))
+        .filter(|(name, _)| affects_result(name) && !OPTIONS.contains(&name.as_str()))
         .for_each(|it| it.hash(&mut hasher));
     hasher.finish()
 }
@@ -297,7 +311,7 @@ mod tests {
             { "name": "execute" }, { "name": "read" }, { "name": "execute", "idempotent": false },
         ]);
         let spec = json!({ "url": "https://h.example/mcp", "calls": calls });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         let policy = policy(&spec, Duration::from_secs(60));
         let calls = policy.calls.iter();
         let calls: Vec<_> = calls
@@ -314,7 +328,7 @@ mod tests {
             { "name": "read", "arguments": { "id": "{{id}}" } },
         ]);
         let spec = json!({ "url": "https://h.example/mcp", "calls": calls });
-        let spec: MonitorSpec = serde_json::from_value(spec).unwrap();
+        let spec: MonitorDefinition = serde_json::from_value(spec).unwrap();
         assert!(!policy(&spec, Duration::from_secs(60)).calls[1].is_repeatable);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use api_types::SlowRegion;
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use model::monitor::OutageRule;
 use verdict::{
     Ms, Policy, ProbedPath, Rule, UsualLatency, Witness, handle_deploy, ignore_slowness,
@@ -18,7 +18,7 @@ use crate::base::clock::duration_ms;
 const DEFAULT_K: u32 = 2;
 
 /// Adds the user's settings from `spec` to `policy`.
-pub(super) fn with_user_settings(spec: &MonitorSpec, policy: Policy) -> Policy {
+pub(super) fn with_user_settings(spec: &MonitorDefinition, policy: Policy) -> Policy {
     let settings = &spec.policy;
     let size = |count: u32| usize::try_from(count).unwrap_or(usize::MAX);
     let rule = match settings.rule {

@@ -1,14 +1,14 @@
 //! Passes the agents' checks of tool results to a monitor's history of them.
 
 use alerting::ResultHistory;
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use rpc::{error_results, v1};
 use verdict::{Ms, confirm_warning};
 
 use super::{MonitorEntry, RecordContext};
 
 impl MonitorEntry {
-    pub(super) fn set_calls(&mut self, spec: &MonitorSpec, is_edited: bool) {
+    pub(super) fn set_calls(&mut self, spec: &MonitorDefinition, is_edited: bool) {
         if spec.is_paused() {
             self.results = ResultHistory::default();
         }

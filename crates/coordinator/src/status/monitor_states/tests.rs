@@ -6,7 +6,7 @@ mod group;
 
 use std::time::Duration;
 
-use model::{MonitorSpec, Reason, Step};
+use model::{MonitorDefinition, Reason, Step};
 use verdict::Witness;
 
 use super::*;
@@ -34,7 +34,7 @@ fn fixture() -> Fixture {
         now,
         "2026-01-01T00:00:00Z".parse().unwrap(),
     ));
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     let monitor = Monitor {
         id: "docs".parse().unwrap(),
         generation: 3,
@@ -335,7 +335,7 @@ fn confirmations_change_the_state_and_are_counted_separately() {
 fn changing_a_monitor_clears_results_and_removing_it_clears_everything() {
     let mut fixture = fixture();
     fixture.reports("a", &Outcome::Ok);
-    let mut spec = MonitorSpec::new("https://b/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://b/mcp".parse().unwrap());
     spec.regions = vec!["us".into()];
     let monitor = Monitor {
         id: "docs".parse().unwrap(),
@@ -439,7 +439,7 @@ fn state_start_time_resets_after_a_silence() {
 #[test]
 fn evidence_does_not_recreate_an_excluded_region() {
     let fixture = fixture();
-    let mut spec = MonitorSpec::new("https://b/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://b/mcp".parse().unwrap());
     spec.regions = vec!["eu".into()];
     let monitor = Monitor {
         id: "docs".parse().unwrap(),
@@ -530,7 +530,7 @@ fn vote_lifetime_follows_the_effective_interval() {
         .set_interval("docs", Duration::from_secs(120), fixture.now);
     assert_eq!(ttl(&fixture), 160_000);
     assert_eq!(fixture.state().0, RegionState::Ok);
-    let spec = MonitorSpec::new("https://b/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://b/mcp".parse().unwrap());
     let monitor = Monitor {
         id: "docs".parse().unwrap(),
         generation: 4,
@@ -559,7 +559,7 @@ fn region_is_unlisted_if_its_agent_moved_but_not_if_it_is_gone() {
         let edited = Monitor {
             id: "docs".parse().unwrap(),
             generation: 4,
-            spec: MonitorSpec::new("https://b/mcp".parse().unwrap()),
+            spec: MonitorDefinition::new("https://b/mcp".parse().unwrap()),
         };
         fixture.states.set(&edited, fixture.now);
         assert_eq!(listed(), expected);

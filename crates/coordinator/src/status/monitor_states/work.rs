@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use model::{MonitorDefinition, MonitorOptions, MonitorSpec};
+use model::MonitorDefinition;
+use model::monitor::OPTIONS;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use verdict::{accept_slowdown, handle_other_work};
@@ -36,13 +37,16 @@ const FIELDS: [&str; 17] = [
 pub(crate) struct Work(u64);
 
 impl Work {
-    pub(crate) fn of(spec: &MonitorSpec, options: &MonitorOptions) -> Self {
-        let mut definition = MonitorDefinition::from(spec.clone());
-        definition.options = options.clone();
-        let ends_at_login = definition.checks_only_login();
-
-        let (written, options) = (json!(spec), options.for_probe());
-        let fields = FIELDS.map(|name| written.get(name).or(options.get(name)));
+    pub(crate) fn of(spec: &MonitorDefinition) -> Self {
+        let ends_at_login = spec.checks_only_login();
+        let (written, options) = (json!(spec), spec.probe_options());
+        let fields = FIELDS.map(|name| {
+            if OPTIONS.contains(&name) {
+                options.get(name)
+            } else {
+                written.get(name)
+            }
+        });
         let calls = spec
             .calls
             .iter()
@@ -91,10 +95,10 @@ mod tests {
 
     #[test]
     fn a_first_credential_changes_the_work_of_a_login_check_but_a_rotation_does_not() {
-        let options = serde_json::from_value(json!({ "login_check": true })).unwrap();
         let work = |headers: Value| {
-            let spec = json!({ "url": "https://a.example/mcp", "headers": headers });
-            Work::of(&serde_json::from_value(spec).unwrap(), &options)
+            let spec =
+                json!({ "url": "https://a.example/mcp", "headers": headers, "login_check": true });
+            Work::of(&serde_json::from_value(spec).unwrap())
         };
         let with_token = |token: &str| work(json!({ "authorization": format!("Bearer {token}") }));
 

@@ -23,7 +23,7 @@ fn window(step: v1::Step, phase: v1::Phase) -> ParsedWindows {
 
 fn monitor() -> Monitor {
     let url = "https://mcp.example.com/s3cret".parse().unwrap();
-    let spec = model::MonitorSpec::new(url);
+    let spec = model::MonitorDefinition::new(url);
     Monitor {
         id: "docs".parse().unwrap(),
         generation: 1,

@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use contract::Sighting;
 use futures_util::FutureExt as _;
 use model::verdict::Verdict;
-use model::{Monitor, MonitorSpec, Outcome};
+use model::{Monitor, MonitorDefinition, Outcome};
 use verdict::Place;
 
 use super::*;
@@ -52,7 +52,7 @@ fn monitor(name: &str) -> Monitor {
     Monitor {
         id: name.parse().unwrap(),
         generation: 1,
-        spec: MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap()),
+        spec: MonitorDefinition::new("https://mcp.example.com/mcp".parse().unwrap()),
     }
 }
 

@@ -1,9 +1,9 @@
-use model::MonitorSpec;
+use model::MonitorDefinition;
 
 use super::*;
 
 fn monitor(name: &str, team: &str) -> Monitor {
-    let mut spec = MonitorSpec::new("https://mcp.example.com/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://mcp.example.com/mcp".parse().unwrap());
     spec.labels.insert("team".to_owned(), team.to_owned());
     Monitor {
         id: name.parse().unwrap(),

@@ -1,4 +1,4 @@
-use model::{MonitorSpec, Outcome, Phase, Reason, Step};
+use model::{MonitorDefinition, Outcome, Phase, Reason, Step};
 use prost::Message as _;
 use rpc::v1;
 use serde_json::json;
@@ -14,7 +14,7 @@ const MINUTE_MS: u64 = 60_000;
 async fn shard(minutes: u64) -> (DynStore, Monitor) {
     let store = DynStore::new(MemoryStore::new(0));
     let id: MonitorId = "docs".parse().unwrap();
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     store.put_monitor(&id, spec).await.unwrap();
     let failed = Outcome::Failed(model::Failure {
         step: Step::ToolsList,

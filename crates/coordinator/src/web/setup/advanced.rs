@@ -1,7 +1,7 @@
 //! The folded section of a monitor's form: regions, timeouts and limits.
 
+use model::MonitorDefinition;
 use model::monitor::{TOTAL_WITH_CALLS, Timeout};
-use model::{MonitorDefinition, MonitorSpec};
 use pages::Input;
 
 use crate::web::failure::Failure;
@@ -66,11 +66,11 @@ pub(super) fn declare(form: &mut Form<'_>, defaults: &MonitorDefinition) {
 }
 
 /// Applies the section to `spec`. A form without the section changes nothing.
-pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorSpec) -> Result<(), Failure> {
+pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(), Failure> {
     if !form.values.has(MAX_TOTAL) {
         return Ok(());
     }
-    let default = MonitorSpec::new(spec.url.clone()).step_timeout;
+    let default = MonitorDefinition::new(spec.url.clone()).step_timeout;
     spec.step_timeout = form.read(STEP_TIMEOUT)?.unwrap_or(default);
     spec.call_timeout = form.read(CALL_TIMEOUT)?;
     spec.total_timeout = form.read(TOTAL_TIMEOUT)?;

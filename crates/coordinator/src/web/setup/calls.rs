@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use model::monitor::CallSpec;
-use model::{MAX_CALLS, MonitorOptions, default_interval, probes_per_day};
+use model::{MAX_CALLS, MonitorDefinition, default_interval, probes_per_day};
 use pages::Input;
 use serde_json::json;
 
@@ -149,9 +149,9 @@ fn declare_error_results(form: &mut Form<'_>) {
 }
 
 /// Applies the choice about results that read like errors, if the form had it.
-pub(super) fn apply_error_results(form: &Form<'_>, options: &mut MonitorOptions) {
+pub(super) fn apply_error_results(form: &Form<'_>, spec: &mut MonitorDefinition) {
     if form.values.has(SHOWS_FAILS_ON_ERRORS) || form.values.has(FAILS_ON_ERRORS) {
-        options.fail_on_error_result = choice(form, FAILS_ON_ERRORS, options.fail_on_error_result);
+        spec.fail_on_error_result = choice(form, FAILS_ON_ERRORS, spec.fail_on_error_result);
     }
 }
 

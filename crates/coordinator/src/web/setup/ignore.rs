@@ -2,7 +2,7 @@
 
 use axum::Extension;
 use axum::extract::Path;
-use model::MonitorOptions;
+use model::MonitorDefinition;
 use model::monitor::WarningKind;
 use pages::Input;
 use serde_json::json;
@@ -24,12 +24,12 @@ const TOOLS_HINT: &str = "Names, separated by commas. * matches any text, as in 
 const EFFECT: &str = "An ignored warning opens no incident, but the monitor's page still shows the finding. Outages always page.";
 
 /// Adds the initial values for a stored monitor.
-pub(super) fn describe(options: &MonitorOptions, values: &mut Fields) {
-    for kind in &options.ignore_warnings {
+pub(super) fn describe(spec: &MonitorDefinition, values: &mut Fields) {
+    for kind in &spec.ignore_warnings {
         values.add(WARNINGS, kind.as_str());
     }
-    values.add(TOOLS, joined(&options.ignore_tools));
-    if options.ignore_instructions {
+    values.add(TOOLS, joined(&spec.ignore_tools));
+    if spec.ignore_instructions {
         values.add(INSTRUCTIONS, "true");
     }
 }
@@ -54,11 +54,11 @@ pub(super) fn declare(form: &mut Form<'_>) {
 }
 
 /// Applies the section. A form without it changes nothing.
-pub(super) fn apply(form: &Form<'_>, options: &mut MonitorOptions) -> Result<(), Failure> {
+pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(), Failure> {
     if form.values.has(TOOLS) {
-        options.ignore_warnings = form.read_list(WARNINGS)?;
-        options.ignore_tools = form.read_list(TOOLS)?;
-        options.ignore_instructions = form.get(INSTRUCTIONS) == "true";
+        spec.ignore_warnings = form.read_list(WARNINGS)?;
+        spec.ignore_tools = form.read_list(TOOLS)?;
+        spec.ignore_instructions = form.get(INSTRUCTIONS) == "true";
     }
     Ok(())
 }
@@ -85,9 +85,7 @@ pub(super) async fn confirm(Extension(visit): Extension<Visit>, Path(name): Path
         ]);
     }
     if remedy::has_file(&stored) {
-        form.content
-            .warnings
-            .push(line_to_add(&stored.spec.options, kind));
+        form.content.warnings.push(line_to_add(&stored.spec, kind));
     }
 
     if !visit.is_submission() {
@@ -116,7 +114,7 @@ async fn confirm_instructions(mut form: Form<'_>, mut stored: Stored) -> Page {
         return form.show(None).await;
     }
 
-    stored.spec.options.ignore_instructions = true;
+    stored.spec.ignore_instructions = true;
     let Stored { monitor, spec } = &stored;
     match monitor::apply(&mut form, &monitor.id, spec, monitor.generation, false).await {
         Ok(_) => done(&form.content.parent.0, "ignored"),
@@ -124,8 +122,8 @@ async fn confirm_instructions(mut form: Form<'_>, mut stored: Stored) -> Page {
     }
 }
 
-fn line_to_add(options: &MonitorOptions, kind: WarningKind) -> String {
-    let mut kinds = options.ignore_warnings.clone();
+fn line_to_add(spec: &MonitorDefinition, kind: WarningKind) -> String {
+    let mut kinds = spec.ignore_warnings.clone();
     kinds.insert(kind);
     format!(
         "Give the monitor this line in its file: `{WARNINGS}: [{}]` in YAML, or `{WARNINGS} = {}` in TOML.",
@@ -135,13 +133,13 @@ fn line_to_add(options: &MonitorOptions, kind: WarningKind) -> String {
 }
 
 async fn save(form: &mut Form<'_>, mut stored: Stored, kind: WarningKind) -> Result<(), Failure> {
-    let options = &mut stored.spec.options;
+    let spec = &mut stored.spec;
     let mut patterns: Vec<String> = form.read_list(TOOLS)?;
     if patterns.is_empty() {
-        options.ignore_warnings.insert(kind);
+        spec.ignore_warnings.insert(kind);
     } else {
-        patterns.retain(|pattern| !options.ignore_tools.contains(pattern));
-        options.ignore_tools.extend(patterns);
+        patterns.retain(|pattern| !spec.ignore_tools.contains(pattern));
+        spec.ignore_tools.extend(patterns);
     }
 
     monitor::apply(

@@ -10,7 +10,7 @@ use axum::Extension;
 use axum::extract::Path;
 use http::StatusCode;
 use model::monitor::Grant;
-use model::{MonitorDefinition, MonitorId, MonitorSpec, TargetUrl, cold_start};
+use model::{MonitorDefinition, MonitorId, TargetUrl, cold_start};
 use serde_json::json;
 use store::Store as _;
 
@@ -48,21 +48,21 @@ impl Stored {
         values.add("url", spec.url.to_string());
         values.add(
             "display_name",
-            spec.options.display_name.clone().unwrap_or_default(),
+            spec.display_name.clone().unwrap_or_default(),
         );
         values.add("interval", spec.interval.to_string());
         values.add("labels", joined_pairs(&spec.labels));
-        if spec.options.always_checks_login() {
+        if spec.always_checks_login() {
             values.add("login_check", "true");
         }
-        if spec.options.always_fails_on_error_result() {
+        if spec.always_fails_on_error_result() {
             values.add(calls::FAILS_ON_ERRORS, "true");
         }
-        if spec.options.widgets {
+        if spec.widgets {
             values.add("widgets", "true");
         }
         advanced::describe(spec, &mut values);
-        ignore::describe(&spec.options, &mut values);
+        ignore::describe(spec, &mut values);
         credential::describe(spec, &mut values);
         values
     }
@@ -138,12 +138,12 @@ pub(super) async fn clone(
     if let Some(obstacle) = stored.copy_obstacle(&visit) {
         let fields = Vec::from_iter(stored.spec.secrets().into_keys()).join(", ");
         form.content.warnings.push(format!("The secrets (`{fields}`) are not copied, because {obstacle}. Enter the credential again."));
-        let spec = stored.spec.spec_mut();
+        let spec = &mut stored.spec;
         spec.headers.clear();
         (spec.authorization, spec.client_cert, spec.client_key) = (None, None, None);
         spec.credential_expires_at = None;
     }
-    let shown = &mut stored.spec.options.display_name;
+    let shown = &mut stored.spec.display_name;
     *shown = Some(format!("{} copy", shown.as_ref().unwrap_or(&name)));
     stored.spec.paused = None;
     for kind in AliasKind::ALL {
@@ -217,13 +217,13 @@ fn read(
     spec.url = url;
     spec.interval = form.read("interval")?.unwrap_or(defaults.interval);
     form.update_pairs("labels", &mut spec.labels)?;
-    spec.options.display_name = form.text("display_name");
-    spec.options.login_check = calls::choice(form, "login_check", spec.options.login_check);
-    spec.options.widgets = form.get("widgets") == "true";
+    spec.display_name = form.text("display_name");
+    spec.login_check = calls::choice(form, "login_check", spec.login_check);
+    spec.widgets = form.get("widgets") == "true";
     spec.calls = calls::read(form, &spec.calls)?;
-    calls::apply_error_results(form, &mut spec.options);
-    advanced::apply(form, spec.spec_mut())?;
-    ignore::apply(form, &mut spec.options)?;
+    calls::apply_error_results(form, &mut spec);
+    advanced::apply(form, &mut spec)?;
+    ignore::apply(form, &mut spec)?;
     credential::apply(form, &mut spec)?;
     Ok(spec)
 }
@@ -297,7 +297,7 @@ async fn submit(
     let is_changed = !matches!(mode, Mode::Edit(it) if trial::is_same_request(&it.spec, &draft));
     let mut notice = tried;
     if form.get("action") == trial::SAVE_WITH_LONGER_TIMEOUTS {
-        cold_start::lengthen(spec.spec_mut());
+        cold_start::lengthen(&mut spec);
         notice = untried;
     } else if is_trial || (is_changed && form.get("action") != trial::SAVE_ANYWAY) {
         apply(form, &id, &spec, generation, true).await?;
@@ -359,7 +359,7 @@ pub(super) async fn apply(
     let monitor = model::Monitor {
         id: name.clone(),
         generation,
-        spec: MonitorSpec::clone(spec),
+        spec: MonitorDefinition::clone(spec),
     };
     let hidden = weak_fleet_warnings(form.visit.state(), &monitor).await;
     let hidden = hidden.unwrap_or_default();

@@ -13,7 +13,7 @@ use auth::{UserTokens, removable_scopes};
 use axum::Router;
 use axum::routing::get;
 use http::StatusCode;
-use model::MonitorSpec;
+use model::MonitorDefinition;
 
 use crate::credentials::user_login::LoginClient;
 use crate::web::Web;
@@ -55,7 +55,7 @@ fn failure(problem: &str) -> Failure {
 /// The key must be allowed to save `spec`.
 pub(super) async fn begin(
     form: &Form<'_>,
-    spec: &MonitorSpec,
+    spec: &MonitorDefinition,
     previous: Option<&UserTokens>,
 ) -> Page {
     let visit = form.visit;
@@ -120,6 +120,6 @@ pub(super) async fn claim(form: &mut Form<'_>) -> Result<Option<Claim>, Failure>
 }
 
 /// Returns the tokens that a spec was saved with, unless they are hidden.
-pub(super) fn tokens_in(spec: &MonitorSpec) -> Option<UserTokens> {
+pub(super) fn tokens_in(spec: &MonitorDefinition) -> Option<UserTokens> {
     UserTokens::read(spec.authorization.as_ref()?.tokens.as_ref()?.expose()).ok()
 }

@@ -47,7 +47,7 @@ pub(super) async fn page_on_errors(
         return form.show(None).await;
     }
 
-    stored.spec.options.fail_on_error_result = Some(true);
+    stored.spec.fail_on_error_result = Some(true);
     let Stored { monitor, spec } = &stored;
     let assignments = &visit.state().scheduling.assignments;
     match monitor::apply(&mut form, &monitor.id, spec, monitor.generation, false).await {

@@ -90,11 +90,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::MonitorSpec;
+    use crate::MonitorDefinition;
 
     fn stored(policy: &Value) -> Result<Value, String> {
         let spec = json!({ "url": "https://a/mcp", "policy": policy });
-        let spec: MonitorSpec = crate::fields::read(spec).map_err(|error| error.to_string())?;
+        let spec: MonitorDefinition =
+            crate::fields::read(spec).map_err(|error| error.to_string())?;
         Ok(serde_json::to_value(spec.policy).unwrap())
     }
 

@@ -8,11 +8,11 @@ fn id() -> MonitorId {
     "payments-service-v2".parse().unwrap()
 }
 
-fn spec(fields: Value) -> MonitorSpec {
+fn spec(fields: Value) -> MonitorDefinition {
     serde_json::from_value(fields).unwrap()
 }
 
-fn hidden(mut spec: MonitorSpec) -> MonitorSpec {
+fn hidden(mut spec: MonitorDefinition) -> MonitorDefinition {
     UrlSecrets::of(&id(), &spec).hide_in_spec(&mut spec);
     spec
 }

@@ -35,11 +35,11 @@ impl Request {
     pub(super) async fn new(args: &Args) -> Result<Self, Error> {
         reject_local_options(args)?;
         let mut definition = definition(args, args.target()?)?;
-        if definition.options.has_tool_requirements() {
+        if definition.tool_rules().has_requirements() {
             let problem = "agents do not review tool lists; remove this option or --regions";
             return Err(UsageError::Mesh("--require-client and --max-tool-tokens", problem).into());
         }
-        if definition.options.widgets {
+        if definition.widgets {
             let problem = "agents check widgets only for monitors; remove this option or --regions";
             return Err(UsageError::Mesh("--widgets", problem).into());
         }
@@ -52,10 +52,9 @@ impl Request {
             return Err(UsageError::Mesh("--timeout", problem).into());
         }
         let time = duration + COORDINATOR_OVERHEAD;
-        let spec = definition.spec_mut();
-        spec.regions.clone_from(&args.mesh.regions);
-        spec.ca = certificates(args)?;
-        spec.headers = credentials(args, &template).await?;
+        definition.regions.clone_from(&args.mesh.regions);
+        definition.ca = certificates(args)?;
+        definition.headers = credentials(args, &template).await?;
         let body = ProbeRequest {
             agents: Vec::new(),
             agents_per_region: args.mesh.agents_per_region,

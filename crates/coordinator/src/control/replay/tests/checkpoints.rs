@@ -22,7 +22,7 @@ fn docs() -> MonitorId {
 /// round trip from `eu` has risen from 20 to 300 ms for the last 8.
 async fn aged(minutes: u64) -> (DynStore, Arc<Ledger>) {
     let store = DynStore::new(MemoryStore::new(0));
-    let spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     store.put_monitor(&docs(), spec).await.unwrap();
     let ledger = Ledger::open(&store).await.unwrap();
     let now = unix_ms(telemetry::clock::wall());

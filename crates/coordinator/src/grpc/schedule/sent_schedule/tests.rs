@@ -3,7 +3,7 @@ mod stand_ins;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::MonitorSpec;
+use model::MonitorDefinition;
 use store::{Kind, MemoryStore, Store as _};
 
 use super::*;
@@ -21,8 +21,8 @@ struct Fixture {
     credentials: Credentials,
 }
 
-fn spec(url: &str) -> MonitorSpec {
-    MonitorSpec::new(url.parse().unwrap())
+fn spec(url: &str) -> MonitorDefinition {
+    MonitorDefinition::new(url.parse().unwrap())
 }
 
 impl Fixture {
@@ -74,13 +74,10 @@ impl Fixture {
         self.assigner.reassign(false).await.unwrap();
     }
 
-    async fn put(&self, name: &str, spec: MonitorSpec) {
+    async fn put(&self, name: &str, spec: MonitorDefinition) {
         let id = name.parse().unwrap();
         let monitor = self.memory.put_monitor(&id, spec).await.unwrap().monitor;
-        self.assigner.placement.send(Update::spec(
-            monitor.clone(),
-            &model::MonitorOptions::default(),
-        ));
+        self.assigner.placement.send(Update::spec(monitor.clone()));
         self.credentials.set(&monitor);
         self.assigner.assign(&[monitor]).await.unwrap();
     }
@@ -228,14 +225,9 @@ async fn a_client_certificate_is_sent_with_its_key() {
 async fn an_agent_that_announces_no_options_gets_no_login_check() {
     let fixture = Fixture::with_agents(&["eu-1"], 600).await;
     for name in ["login_check", "page_on_refusal"] {
-        let options = serde_json::from_value(serde_json::json!({ name: true })).unwrap();
-        let name = name.replace('_', "-");
-        fixture
-            .assigner
-            .assignments
-            .options
-            .set(&name.parse().unwrap(), options);
-        fixture.put(&name, spec("https://a/mcp")).await;
+        let fields = serde_json::json!({ "url": "https://a/mcp", name: true });
+        let spec = serde_json::from_value(fields).unwrap();
+        fixture.put(&name.replace('_', "-"), spec).await;
     }
     let unknown = rpc::unknown_options(&rpc::v1::WatchHello::default());
     let mut older = SentSchedule::new(&fixture.assigner, &fixture.credentials, "eu-1", unknown);

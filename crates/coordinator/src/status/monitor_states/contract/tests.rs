@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use contract::Surface;
 use model::contract::{ChangeClass, PinnedBy};
-use model::{Monitor, MonitorSpec};
+use model::{Monitor, MonitorDefinition};
 use serde_json::json;
 use verdict::Witness;
 
@@ -19,7 +19,7 @@ struct Fixture {
 }
 
 fn monitor(generation: u64, contract: ContractSpec) -> Monitor {
-    let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     spec.contract = contract;
     Monitor {
         id: "docs".parse().unwrap(),

@@ -45,7 +45,7 @@ fn change_of_agent_health_evaluates_each_of_its_monitors_once_in_batches() {
         let monitor = Monitor {
             id: format!("m{number}").parse().unwrap(),
             generation: 1,
-            spec: MonitorSpec::new("https://a/mcp".parse().unwrap()),
+            spec: MonitorDefinition::new("https://a/mcp".parse().unwrap()),
         };
         states.set(&monitor, fixture.now);
         if number % 2 == 0 {

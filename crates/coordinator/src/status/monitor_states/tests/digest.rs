@@ -25,7 +25,7 @@ pub(super) fn identity_of(agent: &str) -> Identity {
 pub(super) fn replica(name: &str, twin: Option<&str>, base: &Fixture) -> MonitorStates {
     let states = MonitorStates::new(base.states.clock);
     states.digest(base.now);
-    let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     spec.twin = twin.map(|twin| twin.parse().unwrap());
     let monitor = Monitor {
         id: name.parse().unwrap(),

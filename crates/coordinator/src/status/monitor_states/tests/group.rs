@@ -16,7 +16,8 @@ fn targets_that_fail_together_are_one_group() {
         ..Witness::default()
     };
     for name in names {
-        let mut spec = MonitorSpec::new(format!("https://{name}.example.com/").parse().unwrap());
+        let mut spec =
+            MonitorDefinition::new(format!("https://{name}.example.com/").parse().unwrap());
         spec.accept_weak = true;
         let monitor = Monitor {
             id: name.parse().unwrap(),

@@ -3,7 +3,7 @@
 use super::*;
 
 fn add_monitor(fixture: &Fixture, name: &str) {
-    let mut spec = MonitorSpec::new("https://a/mcp".parse().unwrap());
+    let mut spec = MonitorDefinition::new("https://a/mcp".parse().unwrap());
     spec.regions = vec!["eu".into()];
     let monitor = Monitor {
         id: name.parse().unwrap(),

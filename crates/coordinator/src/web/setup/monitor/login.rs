@@ -24,7 +24,7 @@ pub(super) async fn begin(form: &mut Form<'_>, mode: Mode<'_>) -> Page {
         Mode::Add | Mode::Clone(_) => (new_name(form, &draft.url)?, 0),
     };
     apply(form, &id, &draft, generation, true).await?;
-    oauth::begin(form, draft.spec(), None).await
+    oauth::begin(form, &draft, None).await
 }
 
 /// Makes the return from a login try the server, so that the form has its tools.

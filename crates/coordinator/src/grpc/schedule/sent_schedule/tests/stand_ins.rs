@@ -65,10 +65,7 @@ impl Scene {
         fields["url"] = json!("https://a/mcp");
         fields["interval"] = json!("10s");
         let definition: MonitorDefinition = model::fields::read(fields).unwrap();
-        let (spec, options) = definition.into_parts();
-        let applied = &scene.fixture.assigner.assignments.options;
-        applied.set(&"docs".parse().unwrap(), options);
-        scene.fixture.put("docs", spec).await;
+        scene.fixture.put("docs", definition).await;
         scene
     }
 

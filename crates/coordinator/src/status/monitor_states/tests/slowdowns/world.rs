@@ -103,7 +103,7 @@ impl World {
             spec: serde_json::from_value(self.spec.clone()).unwrap(),
         };
         self.states.set(&monitor, self.now());
-        let work = Work::of(&monitor.spec, &model::MonitorOptions::default());
+        let work = Work::of(&monitor.spec);
         self.states.set_work("docs", work);
         if !monitor.spec.is_paused() {
             self.assign();
