@@ -15,7 +15,7 @@ use std::time::Duration;
 use api_types::incidents::Incident;
 use parking_lot::Mutex;
 use resource::{Logo, Resource, StatusPageSpec};
-use status_page::{ACKNOWLEDGED, Extras, Page, Timelines, View, may_show, revised};
+use status_page::{ACKNOWLEDGED, Page, Timelines, View, may_show};
 use store::{DynStore, StoreError};
 use tokio::time::Instant;
 use url::Url;
@@ -86,7 +86,7 @@ pub(crate) struct StatusPages {
 #[derive(Debug, Default)]
 struct Cache {
     /// The latest files, and their page without its history.
-    built: Option<(Arc<Files>, (Page, Extras))>,
+    built: Option<(Arc<Files>, Page)>,
     next_check: Option<Instant>,
     /// The internal incidents that were last read.
     incidents: Option<Vec<Incident>>,
@@ -271,19 +271,15 @@ impl StatusPages {
 
     /// Returns a page without its history. This needs no store, so a page neither fails nor stays
     /// "operational" while a cluster is without its database.
-    async fn current(
-        &self,
-        page: &Spec,
-        incidents: Option<&[Incident]>,
-        view: View<'_>,
-    ) -> (Page, Extras) {
+    async fn current(&self, page: &Spec, incidents: Option<&[Incident]>, view: View<'_>) -> Page {
         let spec = &page.spec;
         let mut public = view.page(&page.name, incidents);
         public.url = self.published_url(page);
-        let mut extras = current::extras(&self.sources, spec, &public);
-        extras.revised = revised(&public.incidents, incidents.unwrap_or_default());
-        extras.unobserved = view.unobserved(&public.incidents);
-        public.maintenance = current::maintenance(&self.sources, spec, &public, &mut extras).await;
+        public.link = current::link(spec);
+        public.maintenance = current::maintenance(&self.sources, spec, &public).await;
+        for (shown, component) in public.components.iter_mut().zip(&spec.components) {
+            shown.is_login_only = current::is_login_only(&self.sources, &component.monitors);
+        }
         if !spec.regions.is_empty() {
             for (shown, component) in public.components.iter_mut().zip(&spec.components) {
                 let monitors = component.monitors.iter();
@@ -293,7 +289,7 @@ impl StatusPages {
                 shown.regions = current::regions(&self.sources, spec, states).await;
             }
         }
-        (public, extras)
+        public
     }
 
     /// Renders the page if it has changed or expired. Returns the time of the next check.
@@ -318,14 +314,14 @@ impl StatusPages {
         view.timelines = &timelines;
         let mut current = self.current(page, cache.incidents.as_deref(), view).await;
         if let Some((_, shown)) = &cache.built {
-            current.1.cancelled = current::cancellations(&current.0, shown);
+            current.cancelled = current::cancellations(&current, shown);
         }
         let unchanged = cache.built.as_mut().and_then(|(files, shown)| {
-            shown.0.updated = current.0.updated;
+            shown.updated = current.updated;
             (*shown == current && started < files.built_at + MAX_AGE).then_some(files.built_at)
         });
         if unchanged.is_none() {
-            let (mut public, extras) = current.clone();
+            let mut public = current.clone();
             for (component, spec) in public.components.iter_mut().zip(&page.spec.components) {
                 component.days = view.days(spec);
                 tokio::task::yield_now().await;
@@ -335,8 +331,7 @@ impl StatusPages {
                 .logo
                 .as_deref()
                 .and_then(|it| Logo::from_url(it).ok());
-            let files =
-                tokio::task::spawn_blocking(move || Files::render(public, &extras, logo, started));
+            let files = tokio::task::spawn_blocking(move || Files::render(public, logo, started));
             cache.built = Some((Arc::new(files.await??), current));
         }
         let built_at = unchanged.unwrap_or(started);

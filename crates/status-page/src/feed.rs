@@ -5,9 +5,8 @@ use std::cmp::Reverse;
 use askama::Template;
 use jiff::Timestamp;
 
-use crate::extras::{Cancellation, Extras};
 use crate::wording::{rfc3339, time};
-use crate::{Error, Incident, Maintenance, Page};
+use crate::{Cancellation, Error, Incident, Maintenance, Page};
 
 #[derive(Template)]
 #[template(path = "feed.xml")]
@@ -35,23 +34,15 @@ struct Entry {
 /// # Errors
 /// Returns an error if a value cannot be formatted.
 pub fn feed(page: &Page) -> Result<String, Error> {
-    feed_with(page, &Extras::default())
-}
-
-/// Like [`feed`], with the additional parts.
-///
-/// # Errors
-/// Returns an error if a value cannot be formatted.
-pub fn feed_with(page: &Page, extras: &Extras) -> Result<String, Error> {
     let incidents = page
         .incidents
         .iter()
-        .map(|incident| incident_entry(page, extras, incident));
+        .map(|incident| incident_entry(page, incident));
     let maintenance = page
         .maintenance
         .iter()
-        .map(|period| maintenance_entry(page, extras, period));
-    let cancelled = extras
+        .map(|period| maintenance_entry(page, period));
+    let cancelled = page
         .cancelled
         .iter()
         .map(|cancellation| cancellation_entry(page, cancellation));
@@ -72,7 +63,7 @@ pub fn feed_with(page: &Page, extras: &Extras) -> Result<String, Error> {
     feed.render()
 }
 
-fn incident_entry(page: &Page, extras: &Extras, incident: &Incident) -> Entry {
+fn incident_entry(page: &Page, incident: &Incident) -> Entry {
     let updates = incident.updates.iter().rev().map(|update| {
         let (label, body) = (update.kind.label(), update.kind.body());
         format!("{label} ({}): {body}", time(update.at))
@@ -86,18 +77,13 @@ fn incident_entry(page: &Page, extras: &Extras, incident: &Incident) -> Entry {
         title: format!("{prefix}{}", page.incident_title(incident)),
         published: incident.started,
         // Feed readers fetch an entry again only if this time changes.
-        updated: extras
-            .revised
-            .get(&incident.id)
-            .copied()
-            .unwrap_or_default()
-            .max(incident.updated()),
+        updated: incident.revised.unwrap_or_default().max(incident.updated()),
         content: updates.collect::<Vec<_>>().join("\n\n"),
     }
 }
 
-fn maintenance_entry(page: &Page, extras: &Extras, period: &Maintenance) -> Entry {
-    let published = extras.published(period, page.updated);
+fn maintenance_entry(page: &Page, period: &Maintenance) -> Entry {
+    let published = period.published(page.updated);
     let has_begun = period.from <= page.updated;
     Entry {
         anchor: format!("maintenance-{}", period.id()),
@@ -108,7 +94,7 @@ fn maintenance_entry(page: &Page, extras: &Extras, period: &Maintenance) -> Entr
         } else {
             published
         },
-        content: extras.body(period),
+        content: period.announcement(),
     }
 }
 

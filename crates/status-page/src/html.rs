@@ -3,7 +3,6 @@
 use askama::Template;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::extras::Extras;
 use crate::{Component, Day, Error, Incident, Maintenance, Page, State, uptime, wording};
 
 /// The page's stylesheet, which it loads from `style.css`.
@@ -29,7 +28,6 @@ const LEGEND: [State; 6] = [
 struct Html<'a> {
     page: &'a Page,
     base: &'a str,
-    extras: &'a Extras,
     active: Vec<&'a Incident>,
     recent: &'a [&'a Incident],
     older: &'a [&'a Incident],
@@ -43,14 +41,6 @@ struct Html<'a> {
 /// # Errors
 /// Returns an error if a value cannot be formatted.
 pub fn html(page: &Page, base: &str) -> Result<String, Error> {
-    html_with(page, base, &Extras::default())
-}
-
-/// Like [`html`], with the additional parts.
-///
-/// # Errors
-/// Returns an error if a value cannot be formatted.
-pub fn html_with(page: &Page, base: &str, extras: &Extras) -> Result<String, Error> {
     let (past, active): (Vec<_>, Vec<_>) = page
         .incidents
         .iter()
@@ -63,7 +53,6 @@ pub fn html_with(page: &Page, base: &str, extras: &Extras) -> Result<String, Err
     let html = Html {
         page,
         base,
-        extras,
         active,
         recent,
         older,
@@ -95,10 +84,10 @@ impl Html<'_> {
 
     fn lasted(&self, incident: &Incident) -> String {
         let end = incident.resolved.unwrap_or(self.page.updated);
-        match self.extras.unobserved.get(&incident.id) {
+        match incident.unobserved {
             Some(missing) => format!(
                 "{}, not counting time without data",
-                wording::elapsed(incident.started + *missing, end)
+                wording::elapsed(incident.started + missing, end)
             ),
             None => wording::elapsed(incident.started, end),
         }

@@ -5,7 +5,6 @@
 //! text is [`Text`], which operators write for publication.
 
 mod badge;
-mod extras;
 mod feed;
 mod fingerprint;
 mod history;
@@ -18,14 +17,15 @@ mod wording;
 
 pub use askama::Error;
 pub use badge::{badge, icon};
-pub use extras::{Cancellation, Extras};
-pub use feed::{feed, feed_with};
+pub use feed::feed;
 pub use fingerprint::fingerprint;
 pub use history::{Day, observed, uptime};
-pub use html::{SCRIPT, STYLESHEET, html, html_with};
-pub use page::{Component, Incident, Maintenance, Page, Region, State, Update, UpdateKind};
+pub use html::{SCRIPT, STYLESHEET, html};
+pub use page::{
+    Cancellation, Component, Incident, Maintenance, Page, Region, State, Update, UpdateKind,
+};
 pub use projection::*;
-pub use statuspage::{status_json, summary_json, summary_json_with};
+pub use statuspage::{status_json, summary_json};
 pub use text::{Text, slugs};
 pub use wording::ACKNOWLEDGED;
 

@@ -61,6 +61,12 @@ pub struct Page {
     pub name: String,
     /// The heading.
     pub title: Text,
+    /// The text below the title.
+    pub description: Option<Text>,
+    /// The `http` or `https` URL of the owner's website, and its host.
+    pub link: Option<(String, String)>,
+    /// Whether the file `logo` exists.
+    pub has_logo: bool,
     /// The page's own absolute URL, if it is known. Otherwise the feed uses relative links.
     pub url: Option<String>,
     /// When the data was read.
@@ -73,6 +79,8 @@ pub struct Page {
     pub incidents: Vec<Incident>,
     /// Active and planned maintenance, earliest first.
     pub maintenance: Vec<Maintenance>,
+    /// The maintenance that was announced, and cancelled before its start.
+    pub cancelled: Vec<Cancellation>,
 }
 
 impl Page {
@@ -102,6 +110,19 @@ impl Page {
         components.filter(|component| ids.contains(&component.id))
     }
 
+    /// Returns the components without a group, and then each group in the order of first use.
+    pub(crate) fn grouped(&self) -> Vec<(Option<&Text>, Vec<&Component>)> {
+        let mut all = vec![(None, Vec::new())];
+        for component in &self.components {
+            let group = component.group.as_ref();
+            match all.iter_mut().find(|(known, _)| *known == group) {
+                Some((_, members)) => members.push(component),
+                None => all.push((group, vec![component])),
+            }
+        }
+        all
+    }
+
     pub(crate) fn active_incidents(&self) -> impl Iterator<Item = &Incident> {
         let incidents = self.incidents.iter();
         incidents.filter(|incident| incident.resolved.is_none())
@@ -123,6 +144,12 @@ pub struct Component {
     pub regions: Vec<Region>,
     /// The history, oldest first. The last day is today.
     pub days: Vec<Day>,
+    /// The text below the name.
+    pub description: Option<Text>,
+    /// The heading under which it is listed.
+    pub group: Option<Text>,
+    /// Whether its monitors check only the login.
+    pub is_login_only: bool,
 }
 
 /// The state of a component in one region.
@@ -149,6 +176,10 @@ pub struct Incident {
     pub resolved: Option<Timestamp>,
     /// The public timeline, oldest first.
     pub updates: Vec<Update>,
+    /// When a note was last corrected or withdrawn.
+    pub revised: Option<Timestamp>,
+    /// How much of it was not observed, if that is more than a restart takes.
+    pub unobserved: Option<SignedDuration>,
 }
 
 impl Incident {
@@ -204,20 +235,44 @@ pub struct Maintenance {
     pub from: Timestamp,
     /// The end of the period.
     pub until: Timestamp,
+    /// When it was planned, if that is known.
+    pub planned_at: Option<Timestamp>,
+    /// The operators' texts about it.
+    pub texts: Vec<Text>,
 }
 
 impl Maintenance {
     /// How long before its start a period is published.
     pub const NOTICE: SignedDuration = SignedDuration::from_hours(14 * 24);
 
-    /// Returns when the period became due for publication. It may have been declared later, but
-    /// this time is the same on every request, so feed readers do not report the period again.
-    pub(crate) fn announced(&self, now: Timestamp) -> Timestamp {
-        self.from.checked_sub(Self::NOTICE).unwrap_or(now).min(now)
+    /// Returns when the period was published: when it was planned, but at most [`Self::NOTICE`] before
+    /// its start. This is the same on every request, so feed readers do not report the period again.
+    #[must_use]
+    pub fn published(&self, now: Timestamp) -> Timestamp {
+        let due = self.from.checked_sub(Self::NOTICE).unwrap_or(now).min(now);
+        due.max(self.planned_at.unwrap_or_default())
+    }
+
+    /// Returns the fixed wording about the period, followed by the operators' texts.
+    pub(crate) fn announcement(&self) -> String {
+        self.texts
+            .iter()
+            .fold(self.body(), |body, text| format!("{body}\n{text}"))
     }
 
     /// Returns an identifier that is stable while the period does not change.
     pub(crate) fn id(&self) -> String {
         format!("{:x}{:x}", self.from.as_second(), self.until.as_second())
     }
+}
+
+/// Maintenance that will not take place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cancellation {
+    /// The period as it was announced.
+    pub period: Maintenance,
+    /// When it was announced.
+    pub published: Timestamp,
+    /// When the page first lacked it.
+    pub at: Timestamp,
 }

@@ -10,7 +10,7 @@ mod incidents;
 mod members;
 mod view;
 
-pub use incidents::{may_show, revised};
+pub use incidents::may_show;
 pub use members::Members;
 pub use view::{Timelines, View, region_state, served_region_state};
 

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::extras::Extras;
 use crate::wording::rfc3339;
 use crate::{Component, Incident, Maintenance, Page, State, UpdateKind};
 
@@ -15,22 +14,14 @@ pub fn status_json(page: &Page) -> String {
 /// Renders `api/v2/summary.json`, which adds components, active incidents and maintenance.
 #[must_use]
 pub fn summary_json(page: &Page) -> String {
-    summary_json_with(page, &Extras::default())
-}
-
-/// Like [`summary_json`], with the additional parts.
-#[must_use]
-pub fn summary_json_with(page: &Page, extras: &Extras) -> String {
-    let incidents = page
-        .active_incidents()
-        .map(|active| incident(page, extras, active));
+    let incidents = page.active_incidents().map(|active| incident(page, active));
     let periods = page
         .maintenance
         .iter()
-        .map(|period| maintenance(page, extras, period));
+        .map(|period| maintenance(page, period));
     let summary = json!({
         "page": header(page),
-        "components": ([components(page, extras, |_| true), groups(page, extras)].concat()),
+        "components": ([components(page, |_| true), groups(page)].concat()),
         "incidents": incidents.collect::<Value>(),
         "scheduled_maintenances": periods.collect::<Value>(),
         "status": status(page),
@@ -67,11 +58,7 @@ fn status(page: &Page) -> Value {
     json!({ "indicator": indicator, "description": description })
 }
 
-fn components(
-    page: &Page,
-    extras: &Extras,
-    is_included: impl Fn(&Component) -> bool,
-) -> Vec<Value> {
+fn components(page: &Page, is_included: impl Fn(&Component) -> bool) -> Vec<Value> {
     let numbered = page.components.iter().zip(1_u32..);
     let included = numbered.filter(|(component, _)| is_included(component));
     let values = included.map(|(component, position)| {
@@ -89,10 +76,7 @@ fn components(
             .iter()
             .find(|day| day.state() != State::NoData);
         let updated = rfc3339(component.since.unwrap_or(page.updated));
-        let description = extras
-            .descriptions
-            .get(&component.id)
-            .map(crate::Text::as_str);
+        let description = component.description.as_ref().map(crate::Text::as_str);
         let created = first_day.map(|day| format!("{}T00:00:00.000Z", day.date));
         json!({
             "id": component.id,
@@ -105,7 +89,7 @@ fn components(
             "position": position,
             "showcase": true,
             "start_date": first_day.map(|day| day.date.to_string()),
-            "group_id": extras.groups.get(&component.id).map(group_id),
+            "group_id": component.group.as_ref().map(group_id),
             "page_id": page.name,
             "group": false,
             "only_show_if_degraded": false,
@@ -122,9 +106,9 @@ fn group_id(name: &crate::Text) -> String {
 }
 
 /// Returns the groups. Each is a component that has the state of its worst member.
-fn groups(page: &Page, extras: &Extras) -> Vec<Value> {
-    let named = extras
-        .grouped(page)
+fn groups(page: &Page) -> Vec<Value> {
+    let named = page
+        .grouped()
         .into_iter()
         .filter_map(|(name, members)| Some((name?, members)));
     let groups =
@@ -132,7 +116,7 @@ fn groups(page: &Page, extras: &Extras) -> Vec<Value> {
             .zip(page.components.len() + 1..)
             .filter_map(|((name, members), position)| {
                 let worst = members.iter().max_by_key(|it| reported_state(page, it))?;
-                let mut group = components(page, extras, |it| it.id == worst.id).pop()?;
+                let mut group = components(page, |it| it.id == worst.id).pop()?;
                 for (field, value) in [
                     ("id", json!(group_id(name))),
                     ("name", json!(name.as_str())),
@@ -174,7 +158,7 @@ fn update(parent: &str, number: usize, status: &str, body: &str, at: &str) -> Va
     })
 }
 
-fn incident(page: &Page, extras: &Extras, incident: &Incident) -> Value {
+fn incident(page: &Page, incident: &Incident) -> Value {
     let updates = incident.updates.iter().enumerate().rev();
     let updates = updates.map(|(number, entry)| {
         let is_resolution = entry.kind == UpdateKind::Resolved;
@@ -209,12 +193,12 @@ fn incident(page: &Page, extras: &Extras, incident: &Incident) -> Value {
         "shortlink": format!("{}#incident-{}", url(page), incident.id),
         "page_id": page.name,
         "incident_updates": updates.collect::<Value>(),
-        "components": components(page, extras, |component| incident.components.contains(&component.id)),
+        "components": components(page, |component| incident.components.contains(&component.id)),
     })
 }
 
-fn maintenance(page: &Page, extras: &Extras, period: &Maintenance) -> Value {
-    let (id, announced) = (period.id(), extras.published(period, page.updated));
+fn maintenance(page: &Page, period: &Maintenance) -> Value {
+    let (id, announced) = (period.id(), period.published(page.updated));
     let (status, updated) = if period.from <= page.updated {
         ("in_progress", period.from.max(announced))
     } else {
@@ -232,8 +216,8 @@ fn maintenance(page: &Page, extras: &Extras, period: &Maintenance) -> Value {
         "resolved_at": null,
         "shortlink": format!("{}#maintenance-{id}", url(page)),
         "page_id": page.name,
-        "incident_updates": [update(&id, 0, status, &extras.body(period), &rfc3339(updated))],
-        "components": components(page, extras, |component| period.components.contains(&component.id)),
+        "incident_updates": [update(&id, 0, status, &period.announcement(), &rfc3339(updated))],
+        "components": components(page, |component| period.components.contains(&component.id)),
         "scheduled_for": rfc3339(period.from),
         "scheduled_until": rfc3339(period.until),
     })

@@ -195,12 +195,9 @@ fn maintenance_has_its_true_creation_and_only_times_that_the_script_converts() {
     let mut page = samples::fault();
     let period = page.maintenance[0].clone();
     page.updated = period.from + jiff::SignedDuration::from_mins(1);
-    let mut extras = Extras::default();
-    extras
-        .planned_at
-        .insert((period.from, period.until), period.from);
+    page.maintenance[0].planned_at = Some(period.from);
 
-    let summary: Value = serde_json::from_str(&summary_json_with(&page, &extras)).unwrap();
+    let summary: Value = serde_json::from_str(&summary_json(&page)).unwrap();
     assert_eq!(
         summary["scheduled_maintenances"][0]["created_at"],
         "2026-03-22T02:00:00.000Z"

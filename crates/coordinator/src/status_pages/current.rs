@@ -6,7 +6,7 @@ use api_types::status::RegionStatus;
 use model::{MonitorId, RegionState};
 use resource::StatusPageSpec;
 use status_page::{
-    Cancellation, Extras, Maintenance, Page, Region, State, Text, region_state, served_region_state,
+    Cancellation, Maintenance, Page, Region, State, Text, region_state, served_region_state,
 };
 use url::Url;
 
@@ -18,51 +18,48 @@ const MAX_MAINTENANCE: usize = 20;
 /// Number of monitors whose regions are read at once.
 const BATCH_SIZE: usize = 256;
 
-/// Returns the active and planned maintenance of a page's components, and adds its texts to `extras`.
+/// Returns the active and planned maintenance of a page's components.
 pub(super) async fn maintenance(
     sources: &Sources,
     spec: &StatusPageSpec,
     page: &Page,
-    extras: &mut Extras,
 ) -> Vec<Maintenance> {
-    let mut periods = BTreeMap::<_, Vec<String>>::new();
+    let mut periods = BTreeMap::new();
     for (spec, component) in spec.components.iter().zip(&page.components) {
         for monitor in &spec.monitors {
             for period in sources.maintenance.periods(monitor, page.updated) {
-                let times = (period.from.0, period.until.0);
-                let planned_at = extras.planned_at.entry(times).or_default();
-                *planned_at = period.planned_at.unwrap_or_default().0.max(*planned_at);
-                let texts = extras.announcements.entry(times).or_default();
-                texts.extend(
-                    period
-                        .public_text
-                        .as_deref()
-                        .map(Text::new)
-                        .filter(|it| !texts.contains(it)),
-                );
-                let affected = periods.entry(times).or_default();
-                if affected.last() != Some(&component.id) {
-                    affected.push(component.id.clone());
+                let (from, until) = (period.from.0, period.until.0);
+                let shown = periods.entry((from, until)).or_insert_with(|| Maintenance {
+                    components: Vec::new(),
+                    from,
+                    until,
+                    planned_at: None,
+                    texts: Vec::new(),
+                });
+                shown.planned_at = shown.planned_at.max(period.planned_at.map(|at| at.0));
+                let text = period.public_text.as_deref().map(Text::new);
+                shown
+                    .texts
+                    .extend(text.filter(|text| !shown.texts.contains(text)));
+                if shown.components.last() != Some(&component.id) {
+                    shown.components.push(component.id.clone());
                 }
             }
             tokio::task::coop::consume_budget().await;
         }
     }
-    let maintenance = periods
-        .into_iter()
-        .take_while(|((from, _), _)| from.duration_since(page.updated) <= Maintenance::NOTICE)
+    let is_due =
+        |period: &Maintenance| period.from.duration_since(page.updated) <= Maintenance::NOTICE;
+    periods
+        .into_values()
+        .take_while(is_due)
         .take(MAX_MAINTENANCE)
-        .map(|((from, until), components)| Maintenance {
-            components,
-            from,
-            until,
-        });
-    maintenance.collect()
+        .collect()
 }
 
 /// Returns the periods that an earlier build announced, and that `page` lacks although they had not begun.
 /// Each is returned until [`Maintenance::NOTICE`] after its cancellation.
-pub(super) fn cancellations(page: &Page, (before, extras): &(Page, Extras)) -> Vec<Cancellation> {
+pub(super) fn cancellations(page: &Page, before: &Page) -> Vec<Cancellation> {
     let now = page.updated;
     let times = |period: &Maintenance| (period.from, period.until);
     // A full list can lack a later period that is still planned.
@@ -73,11 +70,11 @@ pub(super) fn cancellations(page: &Page, (before, extras): &(Page, Extras)) -> V
         .filter(|period| period.from > now && last.is_none_or(|last| times(period) < last));
     let new = upcoming.map(|period| Cancellation {
         period: period.clone(),
-        published: extras.published(period, now),
+        published: period.published(now),
         at: now,
     });
 
-    let all = new.chain(extras.cancelled.iter().cloned());
+    let all = new.chain(before.cancelled.iter().cloned());
     let listed = all.filter(|cancellation| {
         let is_same = |period| times(period) == times(&cancellation.period);
         now.duration_since(cancellation.at) < Maintenance::NOTICE
@@ -86,40 +83,18 @@ pub(super) fn cancellations(page: &Page, (before, extras): &(Page, Extras)) -> V
     listed.take(MAX_MAINTENANCE).collect()
 }
 
-/// Returns the parts of a page that follow from its spec and from those of its monitors.
-pub(super) fn extras(sources: &Sources, spec: &StatusPageSpec, page: &Page) -> Extras {
-    let link = spec.link.as_deref().and_then(|it| Url::parse(it).ok());
-    let mut extras = Extras {
-        description: spec.description.as_deref().map(Text::new),
-        link: link.map(|it| (it.to_string(), it.authority().to_owned())),
-        has_logo: spec.logo.is_some(),
-        login_only: login_only(sources, spec, page),
-        ..Extras::default()
-    };
-    for (component, own) in page.components.iter().zip(&spec.components) {
-        let entry = |text: &String| (component.id.clone(), Text::new(text));
-        extras
-            .descriptions
-            .extend(own.description.iter().map(entry));
-        extras.groups.extend(own.group.iter().map(entry));
-    }
-    extras
+/// Returns the URL of the owner's website, and its host.
+pub(super) fn link(spec: &StatusPageSpec) -> Option<(String, String)> {
+    let url = Url::parse(spec.link.as_deref()?).ok()?;
+    Some((url.to_string(), url.authority().to_owned()))
 }
 
-/// Returns the IDs of the components whose monitors all check only a login.
-fn login_only(sources: &Sources, spec: &StatusPageSpec, page: &Page) -> Vec<String> {
-    let components = spec
-        .components
-        .iter()
-        .zip(&page.components)
-        .filter(|(it, _)| {
-            !it.monitors.is_empty()
-                && it
-                    .monitors
-                    .iter()
-                    .all(|id| sources.assignments.checks_only_login(id))
-        });
-    components.map(|(_, it)| it.id.clone()).collect()
+/// Returns whether a component has monitors, and all of them check only a login.
+pub(super) fn is_login_only(sources: &Sources, monitors: &[MonitorId]) -> bool {
+    !monitors.is_empty()
+        && monitors
+            .iter()
+            .all(|id| sources.assignments.checks_only_login(id))
 }
 
 /// Returns the published regions of a component whose monitors have these states.
@@ -208,7 +183,7 @@ fn public_state(monitor: State, region: &RegionStatus, detail: &MonitorDetail) -
 
 #[cfg(test)]
 mod tests {
-    use status_page::feed_with;
+    use status_page::feed;
 
     use super::*;
 
@@ -218,6 +193,8 @@ mod tests {
             components: Vec::new(),
             from: time(10),
             until: time(11),
+            planned_at: None,
+            texts: Vec::new(),
         };
         Page {
             name: "main".to_owned(),
@@ -228,25 +205,26 @@ mod tests {
             components: Vec::new(),
             incidents: Vec::new(),
             maintenance: Vec::from_iter(has_plan.then_some(plan)),
+            description: None,
+            link: None,
+            has_logo: false,
+            cancelled: Vec::new(),
         }
     }
 
     #[test]
     fn the_feed_has_a_cancelled_period_but_not_a_finished_one() {
-        let announced = (page(1, true), Extras::default());
+        let announced = page(1, true);
         assert_eq!(cancellations(&page(2, true), &announced), []);
         assert_eq!(cancellations(&page(12, false), &announced), []);
 
-        let extras = Extras {
-            cancelled: cancellations(&page(2, false), &announced),
-            ..Extras::default()
-        };
-        let cancelled = (page(2, false), extras);
-        let feed = feed_with(&cancelled.0, &cancelled.1).unwrap();
+        let mut cancelled = page(2, false);
+        cancelled.cancelled = cancellations(&cancelled, &announced);
+        let feed = feed(&cancelled).unwrap();
         assert!(feed.contains("Cancelled: Maintenance"), "{feed}");
         assert_eq!(
             cancellations(&page(12, false), &cancelled),
-            cancelled.1.cancelled
+            cancelled.cancelled
         );
         assert_eq!(cancellations(&page(3, true), &cancelled), []);
         assert_eq!(cancellations(&page(20, false), &cancelled), []);

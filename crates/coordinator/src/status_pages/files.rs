@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use resource::Logo;
-use status_page::{Extras, Page, feed_with, fingerprint, html_with, summary_json_with};
+use status_page::{Page, feed, fingerprint, html, summary_json};
 use tokio::time::Instant;
 
 /// Smaller files fit into one packet without compression.
@@ -59,22 +59,17 @@ pub(crate) struct Files {
 impl Files {
     pub(super) fn render(
         page: Page,
-        extras: &Extras,
         logo: Option<Logo>,
         built_at: Instant,
     ) -> Result<Self, status_page::Error> {
         let files = [
-            ("", HTML, html_with(&page, "", extras)?),
+            ("", HTML, html(&page, "")?),
             (
                 "feed.atom",
                 "application/atom+xml; charset=utf-8",
-                feed_with(&page, extras)?,
+                feed(&page)?,
             ),
-            (
-                "api/v2/summary.json",
-                JSON,
-                summary_json_with(&page, extras),
-            ),
+            ("api/v2/summary.json", JSON, summary_json(&page)),
             ("api/v2/status.json", JSON, status_page::status_json(&page)),
             (
                 "badge.svg",
@@ -105,10 +100,7 @@ impl Files {
             below.insert(format!("badge/{}.svg", component.id), badge);
         }
         Ok(Self {
-            html: File::new(
-                HTML,
-                html_with(&page, &format!("./{}/", page.name), extras)?,
-            ),
+            html: File::new(HTML, html(&page, &format!("./{}/", page.name))?),
             page,
             built_at,
             below,

@@ -206,10 +206,8 @@ pub fn may_show(page: &StatusPageSpec, incident: &Internal) -> bool {
     shown.any(|monitor| own.contains(monitor.as_str()))
 }
 
-/// Returns when a note of each public incident was last corrected or withdrawn.
-#[must_use]
-pub fn revised(public: &[Incident], internal: &[Internal]) -> BTreeMap<String, jiff::Timestamp> {
-    let mut times = BTreeMap::new();
+/// Records when a note of each public incident was last corrected or withdrawn.
+pub(super) fn mark_revised(public: &mut [Incident], internal: &[Internal]) {
     for incident in internal {
         let entries = &incident.timeline;
         let Some(revision) = entries.iter().rfind(|it| is_revision(it)) else {
@@ -218,14 +216,12 @@ pub fn revised(public: &[Incident], internal: &[Internal]) -> BTreeMap<String, j
         let id = fingerprint(key(incident).as_bytes());
         let is_own = |update: &Update| entries.iter().any(|it| it.at.0 == update.at);
         for shown in public
-            .iter()
+            .iter_mut()
             .filter(|it| it.id == id || it.updates.iter().any(is_own))
         {
-            let time = times.entry(shown.id.clone()).or_default();
-            *time = revision.at.0.max(*time);
+            shown.revised = shown.revised.max(Some(revision.at.0));
         }
     }
-    times
 }
 
 /// Returns the update for an end that is not known to be a recovery.
@@ -331,6 +327,8 @@ fn announce(incident: &Internal, parts: &[Part<'_>], ids: &[String]) -> Option<P
             started,
             resolved,
             updates,
+            revised: None,
+            unobserved: None,
         },
     };
     annotate(std::slice::from_mut(&mut published), incident, parts, ids);

@@ -61,6 +61,7 @@ fn transition(at: Ms, verdict: Verdict, detail: &str) -> Transition {
             ttl_ms: TTL,
             ..Evidence::default()
         },
+        place: None,
     }
 }
 

@@ -64,15 +64,24 @@ impl View<'_> {
                 *shown = (*shown).max(*state);
             }
         }
+        let mut incidents = Vec::from_iter(published.into_iter().map(|it| it.incident));
+        incidents::mark_revised(&mut incidents, internal.unwrap_or_default());
+        for incident in &mut incidents {
+            incident.unobserved = self.unobserved(incident, &ids);
+        }
         Page {
             name: name.to_owned(),
             title: Text::new(&self.spec.title),
+            description: self.spec.description.as_deref().map(Text::new),
+            link: None,
+            has_logo: self.spec.logo.is_some(),
             url: None,
             updated: time(self.now),
             days: usize::from(self.spec.days),
             components,
-            incidents: published.into_iter().map(|it| it.incident).collect(),
+            incidents,
             maintenance: Vec::new(),
+            cancelled: Vec::new(),
         }
     }
 
@@ -99,26 +108,18 @@ impl View<'_> {
         days.collect()
     }
 
-    /// Returns the unobserved time of each incident that has much of it, by its identifier.
-    #[must_use]
-    pub fn unobserved(&self, incidents: &[Incident]) -> BTreeMap<String, SignedDuration> {
-        let specs = &self.spec.components;
-        let ids = slugs(specs.iter().map(|component| &*component.name));
-        let found = incidents.iter().filter_map(|incident| {
-            let ms = |at: jiff::Timestamp| ms(at.into());
-            let period = ms(incident.started)..incident.resolved.map_or(self.now, ms);
-            let affected = specs
-                .iter()
-                .zip(&ids)
-                .filter(|(_, id)| incident.components.contains(id));
-            let monitors = affected.flat_map(|(component, _)| self.members.of(&component.name));
-            let timelines = monitors.filter_map(|(name, _)| self.timelines.get(name));
-            let missing = timelines
-                .map(|timeline| timeline.interrupted(&period))
-                .max()?;
-            (missing >= MIN_UNOBSERVED).then(|| (incident.id.clone(), duration(missing)))
-        });
-        found.collect()
+    /// Returns the unobserved time of an incident, if it has much of it. `ids` identifies the components.
+    fn unobserved(&self, incident: &Incident, ids: &[String]) -> Option<SignedDuration> {
+        let ms = |at: jiff::Timestamp| ms(at.into());
+        let period = ms(incident.started)..incident.resolved.map_or(self.now, ms);
+        let components = self.spec.components.iter().zip(ids);
+        let affected = components.filter(|(_, id)| incident.components.contains(id));
+        let monitors = affected.flat_map(|(component, _)| self.members.of(&component.name));
+        let timelines = monitors.filter_map(|(name, _)| self.timelines.get(name));
+        let missing = timelines
+            .map(|timeline| timeline.interrupted(&period))
+            .max()?;
+        (missing >= MIN_UNOBSERVED).then(|| duration(missing))
     }
 
     /// Returns the measured state of a monitor.
@@ -138,6 +139,9 @@ impl View<'_> {
             since: changes.map(time).max(),
             regions: Vec::new(),
             days: Vec::new(),
+            description: spec.description.as_deref().map(Text::new),
+            group: spec.group.as_deref().map(Text::new),
+            is_login_only: false,
         }
     }
 }

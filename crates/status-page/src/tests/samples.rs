@@ -58,6 +58,9 @@ fn component(name: &str, age: i64, events: &[(i64, i64, State)]) -> Component {
             .map(region)
             .into(),
         days: days(age, events),
+        description: None,
+        group: None,
+        is_login_only: false,
     }
 }
 
@@ -85,6 +88,8 @@ fn incident(
         started: ago(start),
         resolved: duration.map(|minutes| ago(start - minutes)),
         updates,
+        revised: None,
+        unobserved: None,
     }
 }
 
@@ -145,7 +150,13 @@ pub(super) fn healthy() -> Page {
             components: vec!["tickets".to_owned(), "billing".to_owned()],
             from: ago(-4 * DAY - 715),
             until: ago(-4 * DAY - 775),
+            planned_at: None,
+            texts: Vec::new(),
         }],
+        description: None,
+        link: None,
+        has_logo: false,
+        cancelled: Vec::new(),
     }
 }
 
@@ -197,6 +208,8 @@ pub(super) fn with_text(text: &str) -> Page {
             components,
             from: ago(5),
             until: ago(-DAY),
+            planned_at: None,
+            texts: Vec::new(),
         },
     );
     page

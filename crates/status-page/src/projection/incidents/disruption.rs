@@ -89,6 +89,8 @@ impl<'a> Disruption<'a> {
             started: updates.first().map(|it| it.at).unwrap_or_default(),
             resolved: updates.last().map(|it| it.at).filter(|_| open.is_empty()),
             updates,
+            revised: None,
+            unobserved: None,
         };
         Published {
             incident,
