@@ -11,8 +11,8 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context as _, ensure};
 use model::{Failure, Outcome, Phase, Reason, Step};
 use verdict::{
-    AddressReport, Attested, Evaluator, Mesh, Ms, Policy, ProbeResult, Seen, Timing, Witness,
-    handle_result, is_path_finding,
+    Attested, Evaluator, Mesh, Ms, Policy, ProbeResult, Timing, Witness, handle_result,
+    is_path_finding,
 };
 
 const MINUTE: Ms = 60_000;
@@ -89,11 +89,11 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
             ("steady", 20.0),
             ("traced", if is_stepped { rtt + STEP_MS } else { rtt }),
         ] {
-            let mut seen = Seen {
+            let mut seen = ProbeResult {
                 began: now,
                 seq,
                 took: (5.0 * rtt) as Ms + 50,
-                ..Seen::default()
+                ..ProbeResult::default()
             };
             let round_trip_us = (rtt > 0.0).then_some((rtt * 1000.0) as u32);
             if round_trip_us.is_none() {
@@ -105,23 +105,13 @@ fn replay(trace: &Trace, steps: &[Ms]) -> Vec<Ms> {
             }
             mesh.handle_heard(agent, now);
             let result = ProbeResult {
-                agent,
-                eras: None,
-                seen: &seen,
-                http_status: None,
-                host: verdict::HostFacts::default(),
-                addresses: AddressReport::default(),
                 timing: Some(Timing {
                     round_trip_us,
                     ..Timing::default()
                 }),
-                are_calls_paused: false,
-                quota: None,
-                is_extra: false,
-                is_complete: false,
-                is_replayed: false,
+                ..seen
             };
-            handle_result(&mut evaluator, &mut mesh, result, now);
+            handle_result(&mut evaluator, &mut mesh, agent, result, now);
             if round_trip_us.is_none() {
                 evaluator.handle_attestation(agent, seq, Attested::Full, &mesh, now);
             }

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use anyhow::Context as _;
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::{Evaluator, Mesh, Ms, Policy, Seen, SelfTest, Witness, handle_result};
+use verdict::{Evaluator, Mesh, Ms, Policy, ProbeResult, SelfTest, Witness, handle_result};
 
 use super::measurements;
 
@@ -160,7 +160,7 @@ impl Fleet {
             phase: Phase::Connect,
             reason: Reason::TcpRefused,
         };
-        let seen = Seen {
+        let seen = ProbeResult {
             began: now - PROBE_DURATION,
             seq: self.results,
             took: PROBE_DURATION,
@@ -170,13 +170,14 @@ impl Fleet {
                 Outcome::Ok
             },
             confirms,
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         let name = &self.agents[agent];
         let evaluator = &mut self.evaluators[monitor];
         self.mesh.handle_heard(name, now);
-        let result = measurements::result(name, &seen, Some(PROBE_DURATION / 10));
-        handle_result(evaluator, &mut self.mesh, result, now);
+        let seq = seen.seq;
+        let result = measurements::result(seen, Some(PROBE_DURATION / 10));
+        handle_result(evaluator, &mut self.mesh, name, result, now);
         if is_failed {
             let test = SelfTest {
                 asked: 0b1_1111,
@@ -184,7 +185,7 @@ impl Fleet {
                 ..SelfTest::default()
             };
             let attested = self.mesh.attest(name, &test, now);
-            evaluator.handle_attestation(name, seen.seq, attested, &self.mesh, now);
+            evaluator.handle_attestation(name, seq, attested, &self.mesh, now);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use model::{Failure, Outcome, Phase, Reason, Step};
-use verdict::{AddressReport, Ms, ProbeResult, Seen, Timing};
+use verdict::{AddressReport, Ms, ProbeResult, Timing};
 
 /// Each target has one address.
 const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -11,11 +11,7 @@ const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 const ROUND_TRIPS: Ms = 2;
 
 /// Returns the engine's input for a probe. Without `round_trip`, only its total time is known.
-pub(crate) fn result<'a>(
-    agent: &'a str,
-    seen: &'a Seen,
-    round_trip: Option<Ms>,
-) -> ProbeResult<'a> {
+pub(crate) fn result(seen: ProbeResult, round_trip: Option<Ms>) -> ProbeResult {
     let has_connected = !matches!(
         &seen.outcome,
         Outcome::Failed(failure) if matches!(failure.phase, Phase::Dns | Phase::Connect)
@@ -40,21 +36,13 @@ pub(crate) fn result<'a>(
     };
 
     ProbeResult {
-        agent,
-        eras: None,
-        seen,
         http_status: seen.outcome.reason().and_then(http_status),
-        host: verdict::HostFacts::default(),
         addresses: AddressReport {
             address,
             ..AddressReport::default()
         },
         timing: Some(timing),
-        are_calls_paused: false,
-        quota: None,
-        is_extra: false,
-        is_complete: false,
-        is_replayed: false,
+        ..seen
     }
 }
 

@@ -6,8 +6,8 @@ use std::collections::BinaryHeap;
 use model::Outcome;
 use serde_json::json;
 use verdict::{
-    Evaluator, Mesh, Ms, Policy, Seen, VerdictCause, Witness, handle_result, handle_slow_probe,
-    is_path_finding, recorded_first_failure,
+    Evaluator, Mesh, Ms, Policy, ProbeResult, VerdictCause, Witness, handle_result,
+    handle_slow_probe, is_path_finding, recorded_first_failure,
 };
 
 use super::clock::Clock;
@@ -297,21 +297,21 @@ impl<'a, S: Source> Replay<'a, S> {
             .as_ref()
             .map_or(Outcome::Ok, measurements::outcome);
         let is_failure = matches!(outcome, Outcome::Failed(_));
-        let seen = Seen {
+        let seen = ProbeResult {
             began,
             seq: self.seq,
             took: sample.ms,
             outcome,
             edge: sample.edge.clone(),
             confirms,
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         let agent = self.meta.agents[sample.agent].id.clone();
         self.mesh.handle_heard(&agent, at);
         let test = self.test(&sample.test);
         let evaluator = &mut self.evaluators[sample.target];
-        let result = measurements::result(&agent, &seen, sample.round_trip);
-        handle_result(evaluator, &mut self.mesh, result, at);
+        let result = measurements::result(seen.clone(), sample.round_trip);
+        handle_result(evaluator, &mut self.mesh, &agent, result, at);
         if is_failure {
             let attested = self.mesh.attest(&agent, &test, at);
             evaluator.handle_attestation(&agent, self.seq, attested, &self.mesh, at);

@@ -397,6 +397,7 @@ pub(crate) async fn store_monitor(store: &MemoryStore, name: &str, verdicts: &[(
             why: String::new(),
             page: verdict == Verdict::Outage,
             evidence: verdict::Evidence::default(),
+            place: None,
         };
         let row = json!({ "version": 1, "change": change }).to_string();
         let stored = store.transition(fence, &id, number, row.into_bytes()).await;

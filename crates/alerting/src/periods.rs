@@ -160,6 +160,7 @@ mod tests {
                 ttl_ms: 20,
                 ..verdict::Evidence::default()
             },
+            place: None,
         }
     }
 

@@ -36,6 +36,7 @@ fn transition(at: Ms, verdict: Verdict, reason: &str) -> Transition {
         why: String::new(),
         page: false,
         evidence: Evidence::default(),
+        place: None,
     }
 }
 

@@ -75,7 +75,7 @@ pub(crate) mod slowness;
 pub use crate::current::CurrentVerdict;
 pub use crate::stages::reports::region::RegionView;
 pub use crate::stages::rules::flap::Flap;
-pub use crate::types::{Ask, Call, Policy, SPAN, Seen, Suspicion};
+pub use crate::types::{Ask, Call, Policy, SPAN, Suspicion};
 
 /// Computes the verdict of one monitor from its agents' probe results.
 #[derive(Debug)]

@@ -103,7 +103,7 @@ pub use evaluator::recovery::{is_recovering, may_have_relapsed};
 pub use evaluator::slowness::{
     UsualLatency, accept_slowdown, handle_other_work, slow_probes, usual_latencies,
 };
-pub use evaluator::{Ask, Call, Evaluator, Policy, RegionView, Seen, Suspicion};
+pub use evaluator::{Ask, Call, Evaluator, Policy, RegionView, Suspicion};
 pub use excuse::{
     Canaries, ClockFacts, Durations, Examination, Excuse, HostFacts, PreviousRoute, clocks_agree,
     removes_vote,

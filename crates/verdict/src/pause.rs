@@ -38,6 +38,7 @@ pub fn pause(evaluator: &mut Evaluator, is_paused: bool, at: Ms) -> Option<Trans
             rule: RuleId::TooFewVotes.label().to_owned(),
             ..Evidence::default()
         },
+        place: None,
     };
     evaluator.discard_findings();
     let history = std::slice::from_ref(&transition);

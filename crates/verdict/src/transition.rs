@@ -42,6 +42,10 @@ pub struct Transition {
     pub page: bool,
     /// The evidence at the time of the transition.
     pub evidence: Evidence,
+    /// The place of the fault, if it affects only some agents. The coordinator sets it from
+    /// [`transition_place`](crate::transition_place) before it stores the transition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
 }
 
 /// The evidence for a verdict.

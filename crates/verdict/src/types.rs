@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use model::report::ServerInfo;
-use model::{CallLimit, Outcome, Step};
+use model::Step;
 
 use crate::labels::Scope;
 use crate::{Ms, Rule};
@@ -90,54 +89,6 @@ impl Policy {
     /// Returns whether confirmations can test a level.
     pub(crate) fn can_confirm(&self, level: usize) -> bool {
         self.call(level).is_none_or(|call| call.is_repeatable)
-    }
-}
-
-/// The result of one probe.
-#[derive(Debug, Clone)]
-pub struct Seen {
-    /// Start of the probe.
-    pub began: Ms,
-    /// Sequence number, which links the result to its self-test.
-    pub seq: u64,
-    /// Time spent in the target and the network.
-    pub took: Ms,
-    /// Outcome of the probe.
-    pub outcome: Outcome,
-    /// Name of the tool, if a tool call failed.
-    pub tool: Option<String>,
-    /// `None` for a scheduled probe. For a confirmation, whether it made the repeatable calls.
-    pub confirms: Option<bool>,
-    /// The pause that the target requested.
-    pub retry_after: Option<Ms>,
-    /// Whether a firewall refused the probe with a test that only a browser can pass.
-    pub is_browser_challenge: bool,
-    /// What a tool needs that the probe cannot do, if that is why `call.expected` has not passed.
-    pub call_limit: Option<CallLimit>,
-    /// The edge that responded: a resolved address, or a name taken from the response.
-    pub edge: Option<String>,
-    /// The server instance that responded, if the response identifies it.
-    pub instance: Option<String>,
-    /// The server's name and version. `None` if unchanged since this agent's previous result.
-    pub server: Option<ServerInfo>,
-}
-
-impl Default for Seen {
-    fn default() -> Self {
-        Self {
-            began: 0,
-            seq: 0,
-            took: 0,
-            outcome: Outcome::Ok,
-            tool: None,
-            confirms: None,
-            retry_after: None,
-            is_browser_challenge: false,
-            call_limit: None,
-            edge: None,
-            instance: None,
-            server: None,
-        }
     }
 }
 

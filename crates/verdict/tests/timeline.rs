@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use model::verdict::Verdict;
 use model::{Failure, Outcome, Phase, Reason, Step};
-use parallax_verdict::{Evaluator, Mesh, Ms, Policy, Seen, SelfTest, Witness};
+use parallax_verdict::{Evaluator, Mesh, Ms, Policy, ProbeResult, SelfTest, Witness};
 
 const DOCS: &str = include_str!("../../../docs/reference/verdicts.md");
 const AGENTS: [&str; 4] = ["eu-a", "us-b", "ap-c", "sa-d"];
@@ -72,7 +72,7 @@ impl Timeline {
                     reason: Reason::TcpRefused,
                 };
                 let is_outage = began >= OUTAGE_START;
-                let seen = Seen {
+                let seen = ProbeResult {
                     began,
                     seq: now,
                     took: REFUSAL_TIME,
@@ -81,7 +81,7 @@ impl Timeline {
                     } else {
                         Outcome::Ok
                     },
-                    ..Seen::default()
+                    ..ProbeResult::default()
                 };
                 self.mesh.handle_heard(name, now);
                 self.evaluator.handle_outcome(name, &seen, &self.mesh, now);

@@ -58,6 +58,7 @@ impl History {
                 span_ms: (second - 100) * SECOND_MS,
                 ..verdict::Evidence::default()
             },
+            place: None,
         };
 
         let id: model::MonitorId = "docs".parse().unwrap();

@@ -7,7 +7,7 @@ use std::time::Instant;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use mcp::{ClientInfo, Command, Head, Plan, Sequence};
 use model::{CheckId, Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::{Ask, Seen};
+use verdict::{Ask, ProbeResult};
 
 use crate::history::Target;
 use crate::truth::{Obstacle, PROBE_TIMEOUT};
@@ -75,7 +75,13 @@ fn classify(status: u16, retry_after: Option<&'static str>, message: &str) -> Re
 }
 
 /// Returns the result of a probe that starts at `now`. `roll` is a random percentage.
-pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, now: Ms) -> Seen {
+pub(crate) fn probe(
+    target: Target,
+    agent: usize,
+    ask: Option<&Ask>,
+    roll: u8,
+    now: Ms,
+) -> ProbeResult {
     let failed = |step, phase, reason| {
         let failure = Failure {
             step,
@@ -122,7 +128,7 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         | Target::Flapping(..) => (Outcome::Ok, None),
     };
     let hangs = target == Target::Hanging;
-    Seen {
+    ProbeResult {
         began: now,
         took: if hangs {
             PROBE_TIMEOUT
@@ -136,12 +142,12 @@ pub(crate) fn probe(target: Target, agent: usize, ask: Option<&Ask>, roll: u8, n
         confirms,
         retry_after,
         is_browser_challenge: target == BROWSER_CHALLENGE,
-        ..Seen::default()
+        ..ProbeResult::default()
     }
 }
 
 /// Replaces the result of a probe that meets an obstacle before it meets the server's fault.
-pub(crate) fn obstruct(seen: &mut Seen, obstacle: Obstacle) {
+pub(crate) fn obstruct(seen: &mut ProbeResult, obstacle: Obstacle) {
     let refusal = |step, reason| {
         Outcome::Failed(Failure {
             step,
@@ -187,17 +193,17 @@ pub(crate) fn obstruct(seen: &mut Seen, obstacle: Obstacle) {
     seen.tool = tool.map(str::to_owned);
 }
 
-pub(crate) const fn has_failed(seen: &Seen) -> bool {
+pub(crate) const fn has_failed(seen: &ProbeResult) -> bool {
     matches!(seen.outcome, Outcome::Failed(_))
 }
 
 /// Returns how long an agent stops probing a target after this result.
-pub(crate) fn pause(seen: &Seen, interval: Ms) -> Option<Ms> {
+pub(crate) fn pause(seen: &ProbeResult, interval: Ms) -> Option<Ms> {
     let is_limited = seen.outcome.reason() == Some(Reason::RateLimited);
     is_limited.then(|| seen.retry_after.unwrap_or(interval * 9 / 10))
 }
 
 /// Returns the HTTP status of a result where a verdict depends on it.
-pub(crate) fn status(seen: &Seen) -> Option<u16> {
+pub(crate) fn status(seen: &ProbeResult) -> Option<u16> {
     (seen.outcome.reason() == Some(Reason::RateLimited)).then_some(429)
 }

@@ -21,7 +21,7 @@ use model::Outcome;
 use notify::Attempt;
 use notify::outbox::{Dispatch, Table};
 use resource::ResourceSet;
-use verdict::{Excuse, HostFacts, Seen, SelfTest};
+use verdict::{Excuse, HostFacts, ProbeResult, SelfTest};
 
 use crate::agents::INCONCLUSIVE;
 use crate::destinations::{Monitors, named_monitors};
@@ -51,7 +51,7 @@ pub(crate) struct Upload {
     pub(crate) is_extra: bool,
     /// The number of the tool list, if the probe got one.
     pub(crate) tool_list: Option<u32>,
-    pub(crate) seen: Seen,
+    pub(crate) seen: ProbeResult,
     /// The self-test that follows if the probe has failed.
     pub(crate) self_test: SelfTest,
     pub(crate) host: HostFacts,

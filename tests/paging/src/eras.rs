@@ -1,13 +1,17 @@
 //! What an agent's checks of the legacy era find. Every modelled server has both eras.
 
 use model::{CheckId, Era, Outcome, Step};
-use verdict::{EraCheck, EraFinding, EraReport, Seen};
+use verdict::{EraCheck, EraFinding, EraReport, ProbeResult};
 
 use crate::history::Target;
 
 /// Returns what a successful probe reports about the eras, and degrades it for a fault. A scheduled
 /// probe checks the legacy era. A confirmation only repeats a lasting fault.
-pub(crate) fn check(seen: &mut Seen, target: Target, rng: &mut fastrand::Rng) -> Option<EraReport> {
+pub(crate) fn check(
+    seen: &mut ProbeResult,
+    target: Target,
+    rng: &mut fastrand::Rng,
+) -> Option<EraReport> {
     if seen.outcome.reason().is_some() {
         return None;
     }

@@ -6,7 +6,7 @@ use alerting::{Expiries, ExpiryCheck, Inputs, ResultState, WidgetCheck};
 use api_types::Time;
 use model::verdict::Verdict;
 use model::{CheckId, ErrorResult, Outcome, Reason, Widget, WidgetReport, WidgetState};
-use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, Seen, Timing};
+use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, ProbeResult, Timing};
 
 use crate::agents::TOOL;
 use crate::history::Flaw;
@@ -33,7 +33,7 @@ pub(crate) struct Measurements {
 }
 
 /// Returns only what a successful probe shows about the name's addresses.
-pub(crate) fn resolve(seen: &Seen, breakage: Option<Breakage>) -> Measurements {
+pub(crate) fn resolve(seen: &ProbeResult, breakage: Option<Breakage>) -> Measurements {
     let mut measurements = Measurements::default();
     if seen.outcome == Outcome::Ok {
         let has_ipv4 = breakage != Some(Breakage::Ipv4Gone);
@@ -48,7 +48,7 @@ pub(crate) fn resolve(seen: &Seen, breakage: Option<Breakage>) -> Measurements {
 }
 
 /// Applies a flaw to a successful probe, and returns what its agent measures.
-pub(crate) fn measure(seen: &mut Seen, flaw: Flaw, agent: usize) -> Measurements {
+pub(crate) fn measure(seen: &mut ProbeResult, flaw: Flaw, agent: usize) -> Measurements {
     if seen.outcome != Outcome::Ok {
         return Measurements::default();
     }

@@ -1,7 +1,7 @@
 //! What is wrong on an agent's host, and what that does to its probes and its self-test.
 
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::{Canaries, ClockFacts, Durations, HostFacts, PreviousRoute, Seen, SelfTest};
+use verdict::{Canaries, ClockFacts, Durations, HostFacts, PreviousRoute, ProbeResult, SelfTest};
 
 use crate::history::Target;
 use crate::truth::PROBE_TIMEOUT;
@@ -117,7 +117,7 @@ pub(crate) struct Host {
 }
 
 /// Replaces a result with a failure to connect.
-fn fail(seen: &mut Seen, phase: Phase, reason: Reason) {
+fn fail(seen: &mut ProbeResult, phase: Phase, reason: Reason) {
     seen.outcome = Outcome::of_failure(Failure {
         step: Step::Initialize,
         phase,
@@ -157,7 +157,7 @@ impl Host {
     )]
     pub(crate) fn disturb(
         &self,
-        seen: &mut Seen,
+        seen: &mut ProbeResult,
         breakage: Option<Breakage>,
         roll: u8,
     ) -> Option<Circumstance> {
@@ -199,7 +199,7 @@ impl Host {
 
     /// Fails a probe that gets as far as the certificate, if this host's clock is wrong. Returns whether
     /// the coordinator blames that clock. The server's `Date` header agrees with the coordinator.
-    pub(crate) fn misread_certificate(&self, seen: &mut Seen) -> bool {
+    pub(crate) fn misread_certificate(&self, seen: &mut ProbeResult) -> bool {
         const DAY: i64 = 86_400;
         let reason = seen.outcome.reason();
         let is_expired = reason == Some(Reason::TlsCertExpired);
@@ -224,7 +224,7 @@ impl Host {
     /// failure itself.
     pub(crate) fn report(
         &self,
-        seen: &mut Seen,
+        seen: &mut ProbeResult,
         circumstance: Option<Circumstance>,
         is_connected: bool,
     ) -> HostFacts {
@@ -312,7 +312,7 @@ impl Host {
     }
 }
 
-fn break_connection(seen: &mut Seen, breakage: Breakage) -> Option<Circumstance> {
+fn break_connection(seen: &mut ProbeResult, breakage: Breakage) -> Option<Circumstance> {
     let (phase, reason, circumstance) = match breakage {
         Breakage::NameGone => (Phase::Dns, Reason::DnsNxdomain, None),
         Breakage::CertificateExpired => (Phase::Tls, Reason::TlsCertExpired, None),
@@ -333,7 +333,7 @@ fn break_connection(seen: &mut Seen, breakage: Breakage) -> Option<Circumstance>
 }
 
 /// Returns the result of a copy of an agent that cannot reach the server.
-pub(crate) fn probe_of_copy(ask: Option<&verdict::Ask>, now: Ms) -> Seen {
+pub(crate) fn probe_of_copy(ask: Option<&verdict::Ask>, now: Ms) -> ProbeResult {
     let mut seen = agents::probe(Target::Healthy, 0, ask, 0, now);
     fail(&mut seen, Phase::Connect, Reason::TcpTimeout);
     seen

@@ -172,6 +172,7 @@ impl World {
             why: String::new(),
             page: verdict == Verdict::Outage,
             evidence,
+            place: None,
         };
         run(self
             .tracker

@@ -58,7 +58,7 @@ fn transition(seq: u64, row: Row, trace: Option<TraceComparison>) -> Transition 
         page: change.page,
         evidence: evidence(change.evidence),
         trace,
-        place: row.place,
+        place: change.place,
     }
 }
 

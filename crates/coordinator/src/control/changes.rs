@@ -87,7 +87,7 @@ struct Entry {
 impl Entry {
     fn decode(entry: &FeedEntry) -> Self {
         let row = Row::decode(&entry.monitor, entry.number, &entry.row);
-        let change = row.map(|Row { change, place, .. }| {
+        let change = row.map(|Row { change, .. }| {
             // A transition to `up` can have the votes of an outage that only late results have shown.
             let failing = if change.verdict == Verdict::Up {
                 Vec::new()
@@ -101,7 +101,7 @@ impl Entry {
                 verdict: change.verdict.into(),
                 previous: change.previous.into(),
                 scope: change.scope,
-                place,
+                place: change.place,
                 failing_regions: failing.into_iter().map(|vote| vote.region).collect(),
                 reason: change.reason,
             }

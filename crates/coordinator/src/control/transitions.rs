@@ -225,7 +225,7 @@ impl TransitionWriter {
                 fence: self.ledger.fence(monitor.shard()).unwrap_or_default(),
                 monitor: monitor.clone(),
                 expected: *unstored.previous_number.get_or_init(|| number),
-                row: encode(&unstored.transition, unstored.place.as_deref())?,
+                row: encode(&unstored.transition)?,
             });
         }
         // Only the shard's owner appends. A result of `false` therefore means that an earlier

@@ -10,7 +10,7 @@ use api_types::failures::IncidentFailure;
 use model::{Outcome, Reason, TraceId, text};
 use rpc::{failure_key, finding_of, response_of, v1};
 use serde::{Deserialize, Serialize};
-use verdict::{Ms, Seen};
+use verdict::{Ms, ProbeResult};
 
 use super::legacy::quoted_response;
 use super::monitor_states::RecordContext;
@@ -42,7 +42,7 @@ impl Example {
     pub(super) fn of(
         context: &RecordContext<'_>,
         record: &v1::ProbeOutcome,
-        seen: &Seen,
+        seen: &ProbeResult,
     ) -> Option<Box<Self>> {
         let (Outcome::Failed(failed), began) = (&seen.outcome, seen.began) else {
             return None;

@@ -19,10 +19,9 @@ const TOO_FEW_VOTES: &str = "2";
 pub(crate) struct Row {
     version: u32,
     pub(crate) change: Transition,
-    /// The place of the fault. It is stored because it depends on where the agents were at the time.
-    /// Releases up to 0.7.0 do not write it.
+    /// The place of the fault. After decoding, `change` has it. Releases up to 0.7.0 do not write it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) place: Option<String>,
+    place: Option<String>,
     /// The times of the episode. After decoding, `change` has them. Releases up to 0.8.0 do not write them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     episode: Option<EpisodeAges>,
@@ -37,13 +36,13 @@ pub(crate) fn url_fingerprint(url: &str) -> String {
 }
 
 impl Row {
-    fn new(transition: &Transition, place: Option<&str>) -> Self {
+    fn new(transition: &Transition) -> Self {
         let mut change = transition.clone();
         Self {
             version: 1,
             episode: change.evidence.explanations.ages.take(),
+            place: change.place.take(),
             change,
-            place: place.map(str::to_owned),
             url_fingerprint: None,
         }
     }
@@ -62,13 +61,14 @@ impl Row {
 
         let mut row: Self = row.ok()?;
         row.change.evidence.explanations.ages = row.episode.take();
+        row.change.place = row.place.take();
         Some(row)
     }
 }
 
 /// Encodes a transition for the store.
-pub(crate) fn encode(transition: &Transition, place: Option<&str>) -> Result<Vec<u8>, StoreError> {
-    serde_json::to_vec(&Row::new(transition, place)).map_err(StoreError::permanent)
+pub(crate) fn encode(transition: &Transition) -> Result<Vec<u8>, StoreError> {
+    serde_json::to_vec(&Row::new(transition)).map_err(StoreError::permanent)
 }
 
 /// Encodes the transition that ends a monitor's verdict when the monitor is deleted. As for a pause,
@@ -92,6 +92,7 @@ pub(crate) async fn deletion(store: &DynStore, monitor: &MonitorId) -> Result<Ve
             rule: TOO_FEW_VOTES.to_owned(),
             ..Evidence::default()
         },
+        place: None,
     };
     let url = match store.monitor(monitor).await {
         // A monitor that cannot be decoded can still be deleted.
@@ -100,7 +101,7 @@ pub(crate) async fn deletion(store: &DynStore, monitor: &MonitorId) -> Result<Ve
     };
     let row = Row {
         url_fingerprint: url.as_deref().map(url_fingerprint),
-        ..Row::new(&transition, None)
+        ..Row::new(&transition)
     };
     serde_json::to_vec(&row).map_err(StoreError::permanent)
 }

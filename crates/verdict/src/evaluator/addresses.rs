@@ -12,7 +12,7 @@ use crate::address::{AddressState, AddressView, Attempt, AttemptKind, DnsFacts, 
 use crate::agent_set::AgentSet;
 use crate::finding::Symptom;
 use crate::stages::evidence::{DnsAnswers, Measure, Trend};
-use crate::{Mesh, Ms, Seen};
+use crate::{Mesh, Ms, ProbeResult};
 
 /// What a result says about addresses.
 #[derive(Debug, Clone, Default)]
@@ -29,11 +29,11 @@ pub struct AddressReport {
 pub(super) fn handle_addresses(
     evaluator: &mut Evaluator,
     agent: &str,
-    seen: &Seen,
-    report: AddressReport,
+    seen: &ProbeResult,
     mesh: &Mesh,
     now: Ms,
 ) {
+    let report = &seen.addresses;
     let Some(index) = evaluator.witnesses.panel.find(agent) else {
         return;
     };
@@ -72,7 +72,7 @@ pub(super) fn handle_addresses(
     if has_failed {
         table.begin_failed_probe(index);
     }
-    let mut attempts = report.attempts;
+    let mut attempts = report.attempts.clone();
     if !is_listed {
         attempts.extend(own);
     }

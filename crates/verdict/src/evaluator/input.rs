@@ -7,75 +7,33 @@ mod recording;
 use model::{Outcome, Reason, Step};
 
 use super::Evaluator;
-use crate::excuse::{HostFacts, excuses_checks};
+use crate::excuse::excuses_checks;
 use crate::stages::evidence::{Observation, Observations, Timing, Vote, classify};
 use crate::types::PROTOCOL;
-use crate::{Mesh, Ms, Seen};
+use crate::{Mesh, Ms, ProbeResult};
 
 /// A running probe is suspicious once it has taken this many times as long as the last success.
 const SLOW_FACTOR: Ms = 2;
 
 /// An agent's index, its result, the mesh and the time.
-pub(super) type Arrival<'a> = (usize, &'a Seen, &'a Mesh, Ms);
-
-/// What is known about a result in addition to its [`Seen`].
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Details {
-    /// The status of a failure, or 0.
-    pub(super) http_status: u16,
-    pub(super) host: HostFacts,
-    pub(super) are_calls_paused: bool,
-    pub(super) timing: Option<Timing>,
-    pub(super) is_extra: bool,
-    pub(super) is_complete: bool,
-}
+pub(super) type Arrival<'a> = (usize, &'a ProbeResult, &'a Mesh, Ms);
 
 impl Evaluator {
-    /// Records the result of a probe and re-evaluates the verdict.
-    pub fn handle_outcome(&mut self, agent: &str, seen: &Seen, mesh: &Mesh, now: Ms) {
-        self.handle_response(agent, seen, 0, mesh, now);
-    }
-
-    /// Like [`Self::handle_outcome`], with the HTTP status of a failure, or 0 if it has none.
-    /// [`Self::failing_share`] reports it. Pass 0 for a 429 that states this client's quota.
-    pub fn handle_response(
-        &mut self,
-        agent: &str,
-        seen: &Seen,
-        http_status: u16,
-        mesh: &Mesh,
-        now: Ms,
-    ) {
-        let details = Details {
-            http_status,
-            ..Details::default()
-        };
-        self.handle_probe(agent, seen, details, mesh, now);
-    }
-
-    pub(super) fn handle_probe(
-        &mut self,
-        agent: &str,
-        seen: &Seen,
-        details: Details,
-        mesh: &Mesh,
-        now: Ms,
-    ) {
-        let Details {
-            http_status, host, ..
-        } = details;
+    /// Turns a result into votes and re-evaluates the verdict. [`crate::handle_result`] also records its
+    /// measurements.
+    pub fn handle_outcome(&mut self, agent: &str, seen: &ProbeResult, mesh: &Mesh, now: Ms) {
         let Some(index) = self.witnesses.panel.find(agent) else {
             return;
         };
         let arrival = (index, seen, mesh, now);
-        self.track_backlog(arrival, host);
+        self.track_backlog(arrival);
 
-        if self.is_unusable(arrival) || self.repeat_if_spoilt(arrival, &host) {
+        if self.is_unusable(arrival) || self.repeat_if_spoilt(arrival) {
             return;
         }
 
         let mut observations = self.classify_unless_excused(agent, seen, mesh);
-        if details.are_calls_paused {
+        if seen.are_calls_paused {
             // The calls before the rate-limited one were not made either.
             for call in observations.iter_mut().flatten().skip(1) {
                 call.take_if(|observation| observation.is_ok());
@@ -83,14 +41,14 @@ impl Evaluator {
         }
         self.record_duration(arrival, observations.as_ref());
         let is_overtaken = self.results.ballots.began(index) > Some(seen.began);
-        self.record_samples(arrival, observations.as_ref(), http_status);
+        self.record_samples(arrival, observations.as_ref());
         if is_overtaken {
             return observations.map_or((), |observations| {
-                self.handle_overtaken(arrival, observations, &details)
+                self.handle_overtaken(arrival, observations)
             });
         }
 
-        self.record_latest(arrival, http_status, &host);
+        self.record_latest(arrival);
         let Some(observations) = observations else {
             let ballot = &mut self.results.ballots[index];
             ballot.unsettled_or_default().began = Some(seen.began);
@@ -101,23 +59,23 @@ impl Evaluator {
             .episode
             .track(&view!(self, mesh, now), index, seen, &observations);
         if is_success(&observations) {
-            self.handle_success(arrival, &observations, &details);
+            self.handle_success(arrival, &observations);
             if self.can_skip_evaluation(index, seen, now) {
                 return;
             }
         } else {
-            self.handle_error(arrival, observations, host);
+            self.handle_error(arrival, observations);
         }
         self.decide(mesh, now);
     }
 
     /// Passes a result, however old, to the rules that correct the past.
-    fn track_backlog(&mut self, (index, seen, mesh, now): Arrival, host: HostFacts) {
+    fn track_backlog(&mut self, (index, seen, mesh, now): Arrival) {
         let view = view!(self, mesh, now);
-        self.memory.streaks.track(&view, index, seen, host);
+        self.memory.streaks.track(&view, index, seen, seen.host);
 
         let next = &mut self.timer.next_evaluation;
-        if self.late.track(&view, index, seen, host, next) {
+        if self.late.track(&view, index, seen, seen.host, next) {
             self.results.ballots.votes_mut(index).fill(Vote::default());
             self.results
                 .samples
@@ -125,7 +83,9 @@ impl Evaluator {
         }
 
         let agent = &self.witnesses.panel.witnesses()[index].agent;
-        self.memory.disproof.track(agent, seen, host.canaries, now);
+        self.memory
+            .disproof
+            .track(agent, seen, seen.host.canaries, now);
         if self.memory.disproof.is_due(self.current.verdict) {
             self.timer.next_evaluation = self.timer.next_evaluation.min(now);
         }
@@ -134,7 +94,7 @@ impl Evaluator {
     fn classify_unless_excused(
         &self,
         agent: &str,
-        seen: &Seen,
+        seen: &ProbeResult,
         mesh: &Mesh,
     ) -> Option<Observations> {
         if seen.outcome != Outcome::Ok && excuses_checks(mesh.fault(agent), &seen.outcome) {
@@ -181,12 +141,7 @@ impl Evaluator {
 
     /// Handles a result that arrives after that of a later probe by the same agent. It still counts
     /// on the levels that the later probe did not reach.
-    fn handle_overtaken(
-        &mut self,
-        arrival: Arrival,
-        observations: Observations,
-        details: &Details,
-    ) {
+    fn handle_overtaken(&mut self, arrival: Arrival, observations: Observations) {
         let (index, seen, mesh, now) = arrival;
         self.confirmations
             .backoff
@@ -196,9 +151,9 @@ impl Evaluator {
             let ballots = &self.results.ballots;
             let (began, is_failing) = (ballots.began(index), ballots[index].is_failing);
             if is_success(&observations) {
-                self.handle_success(arrival, &observations, details);
+                self.handle_success(arrival, &observations);
             } else {
-                self.handle_error(arrival, observations, details.host);
+                self.handle_error(arrival, observations);
                 self.results.ballots[index].unsettled_or_default().began = began;
             }
             self.results.ballots[index].is_failing = is_failing;
@@ -208,7 +163,7 @@ impl Evaluator {
 
     /// Returns whether this is one more success for a target that is healthy for all agents. Nearly
     /// all results take this fast path.
-    fn can_skip_evaluation(&self, index: usize, seen: &Seen, now: Ms) -> bool {
+    fn can_skip_evaluation(&self, index: usize, seen: &ProbeResult, now: Ms) -> bool {
         let is_fast_success =
             seen.outcome == Outcome::Ok && !self.results.ballots[index].latency.is_slow();
         // Alternative rules must evaluate every result.
@@ -221,16 +176,11 @@ impl Evaluator {
 
     /// Handles a failure or refusal. Its self-test may already be here if the result was queued on the
     /// agent's connection.
-    fn handle_error(
-        &mut self,
-        (index, seen, mesh, now): Arrival,
-        found: Observations,
-        host: HostFacts,
-    ) {
+    fn handle_error(&mut self, (index, seen, mesh, now): Arrival, found: Observations) {
         let ballots = &self.results.ballots;
         let flips = ballots.would_flip(index, &found, self.policy.ttl(), now);
         let is_still_limited = ballots.is_still_limited(index, &found);
-        self.results.hold(index, found, seen, host, now);
+        self.results.hold(index, found, seen, seen.host, now);
         let view = view!(self, mesh, now);
         // A repeated rate limit needs no confirmation.
         let is_handled =
@@ -249,9 +199,9 @@ impl Evaluator {
         }
     }
 
-    fn handle_success(&mut self, arrival: Arrival, observations: &Observations, details: &Details) {
+    fn handle_success(&mut self, arrival: Arrival, observations: &Observations) {
         let (index, seen, mesh, now) = arrival;
-        self.record_latency(arrival, details);
+        self.record_latency(arrival);
 
         let (ttl, ballots) = (self.policy.ttl(), &mut self.results.ballots);
         let known = ballots.protocol_vote(index).observation;
@@ -347,7 +297,7 @@ impl Evaluator {
 pub(super) fn handle_timing(
     evaluator: &mut Evaluator,
     agent: &str,
-    seen: &Seen,
+    seen: &ProbeResult,
     timing: Timing,
     mesh: &Mesh,
 ) {

@@ -1,28 +1,46 @@
 //! Passes what an agent reports about a probe to the mesh and the evaluator, in the right order.
 
-use model::Outcome;
+use model::report::ServerInfo;
+use model::{CallLimit, Outcome};
 
 use super::Evaluator;
 use super::addresses::{AddressReport, handle_addresses};
-use super::input::{Details, handle_timing};
-use super::recheck::ResultSigns;
+use super::input::handle_timing;
 use crate::excuse::{Canaries, HostFacts};
 use crate::mesh::self_test::examine;
 use crate::stages::confirmations::quota::StatedQuota;
 use crate::stages::evidence::{Path, Timing};
 use crate::stages::rules::era::EraReport;
 use crate::transition::lateness::is_late;
-use crate::{Mesh, Ms, Seen, SelfTest};
+use crate::{Mesh, Ms, SelfTest};
 
 /// Everything that the engine learns from one probe.
-///
-/// It has no default, so that every simulation must supply a new field as the coordinator does.
 #[derive(Debug, Clone)]
-pub struct ProbeResult<'a> {
-    /// The agent that ran the probe.
-    pub agent: &'a str,
+pub struct ProbeResult {
+    /// Start of the probe.
+    pub began: Ms,
+    /// Sequence number, which links the result to its self-test.
+    pub seq: u64,
+    /// Time spent in the target and the network.
+    pub took: Ms,
     /// The outcome, which is inconclusive if it has an [excuse](crate::Excuse::of_probe).
-    pub seen: &'a Seen,
+    pub outcome: Outcome,
+    /// Name of the tool, if a tool call failed.
+    pub tool: Option<String>,
+    /// `None` for a scheduled probe. For a confirmation, whether it made the repeatable calls.
+    pub confirms: Option<bool>,
+    /// The pause that the target requested.
+    pub retry_after: Option<Ms>,
+    /// Whether a firewall refused the probe with a test that only a browser can pass.
+    pub is_browser_challenge: bool,
+    /// What a tool needs that the probe cannot do, if that is why `call.expected` has not passed.
+    pub call_limit: Option<CallLimit>,
+    /// The edge that responded: a resolved address, or a name taken from the response.
+    pub edge: Option<String>,
+    /// The server instance that responded, if the response identifies it.
+    pub instance: Option<String>,
+    /// The server's name and version. `None` if unchanged since this agent's previous result.
+    pub server: Option<ServerInfo>,
     /// The status of a failing response. `None` also for a 429 that states this client's quota.
     pub http_status: Option<u16>,
     /// What the agent reports about its own host.
@@ -45,41 +63,73 @@ pub struct ProbeResult<'a> {
     pub is_replayed: bool,
 }
 
-/// Records the result of a probe and re-evaluates the verdict.
-pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeResult<'_>, now: Ms) {
-    let signs = ResultSigns::of(&result);
-    let ProbeResult {
-        agent,
-        seen,
-        http_status,
-        mut host,
-        addresses,
-        eras,
-        timing,
-        is_extra,
-        is_complete,
-        are_calls_paused,
-        quota,
-        is_replayed,
-    } = result;
-
-    if host.canaries == Canaries::Unreported && is_late(seen, now) && !mesh.has_canaries(agent) {
-        host.canaries = Canaries::Absent;
+impl ProbeResult {
+    /// Returns whether the probe's timing is part of its agent's path.
+    pub(super) const fn is_timed(&self) -> bool {
+        self.is_complete || self.confirms.is_none() && !self.is_extra
     }
+}
+
+impl Default for ProbeResult {
+    fn default() -> Self {
+        Self {
+            began: 0,
+            seq: 0,
+            took: 0,
+            outcome: Outcome::Ok,
+            tool: None,
+            confirms: None,
+            retry_after: None,
+            is_browser_challenge: false,
+            call_limit: None,
+            edge: None,
+            instance: None,
+            server: None,
+            http_status: None,
+            host: HostFacts::default(),
+            addresses: AddressReport::default(),
+            eras: None,
+            timing: None,
+            is_extra: false,
+            is_complete: false,
+            are_calls_paused: false,
+            quota: None,
+            is_replayed: false,
+        }
+    }
+}
+
+/// Records the result of an agent's probe and re-evaluates the verdict.
+pub fn handle_result(
+    evaluator: &mut Evaluator,
+    mesh: &mut Mesh,
+    agent: &str,
+    mut seen: ProbeResult,
+    now: Ms,
+) {
+    if seen.host.canaries == Canaries::Unreported
+        && is_late(&seen, now)
+        && !mesh.has_canaries(agent)
+    {
+        seen.host.canaries = Canaries::Absent;
+    }
+    let seen = &seen;
 
     // A replayed failure is old, and must not affect the agent's current health.
-    if !is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
+    if !seen.is_replayed && matches!(seen.outcome, Outcome::Failed(_)) {
         mesh.handle_failure(agent, &evaluator.policy().hosting, now);
     }
 
     let Some(index) = evaluator.witnesses.panel.find(agent) else {
         return;
     };
-    evaluator.confirmations.record_quota(index, seen, quota);
-    handle_addresses(evaluator, agent, seen, addresses, mesh, now);
+    evaluator
+        .confirmations
+        .record_quota(index, seen, seen.quota);
+    handle_addresses(evaluator, agent, seen, mesh, now);
     let ttl = evaluator.policy().ttl();
     let known_eras = &mut evaluator.memory.eras;
-    known_eras.record(agent, eras.as_ref(), seen.began, ttl);
+    known_eras.record(agent, seen.eras.as_ref(), seen.began, ttl);
 
     // Probes in quick succession may end a symptom, but are too close together to establish one.
     let has_symptom = evaluator
@@ -87,23 +137,14 @@ pub fn handle_result(evaluator: &mut Evaluator, mesh: &mut Mesh, result: ProbeRe
         .paths
         .get(index)
         .is_some_and(Path::has_symptom);
-    if let Some(timing) = timing
-        && signs.is_timed
-        && (!is_complete || has_symptom)
+    if let Some(timing) = seen.timing
+        && seen.is_timed()
+        && (!seen.is_complete || has_symptom)
     {
         handle_timing(evaluator, agent, seen, timing, mesh);
     }
-    evaluator.record_recheck(index, &signs);
-
-    let details = Details {
-        http_status: http_status.unwrap_or(0),
-        host,
-        are_calls_paused,
-        timing,
-        is_extra,
-        is_complete,
-    };
-    evaluator.handle_probe(agent, seen, details, mesh, now);
+    evaluator.record_recheck(index, seen);
+    evaluator.handle_outcome(agent, seen, mesh, now);
 }
 
 /// The self-test that an agent ran after a failed probe.

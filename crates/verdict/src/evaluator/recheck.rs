@@ -34,7 +34,7 @@ pub fn poll_complete_probe(evaluator: &mut Evaluator) -> Option<Ask> {
 
 impl Evaluator {
     /// Passes a result to a running recheck. Call this after its timing was recorded.
-    pub(super) fn record_recheck(&mut self, index: usize, result: &ResultSigns) {
+    pub(super) fn record_recheck(&mut self, index: usize, result: &ProbeResult) {
         let shows_problem = match result.outcome {
             Outcome::Failed(_) => true,
             Outcome::Inconclusive { .. } => false,
@@ -49,7 +49,7 @@ impl Evaluator {
         }
     }
 
-    fn shows_warning(&self, index: usize, result: &ResultSigns) -> bool {
+    fn shows_warning(&self, index: usize, result: &ProbeResult) -> bool {
         // After an outage, a lesser problem must not stop the probes that show the recovery.
         if self.current.is_explained() {
             return false;
@@ -57,35 +57,12 @@ impl Evaluator {
 
         let latency = &self.results.ballots[index].latency;
         let fails_checks =
-            self.current.has_cause(Some(VerdictCause::Checks)) && *result.outcome != Outcome::Ok;
-        fails_checks
-            || result.has_failed_address
-            || latency.is_slow() && latency.is_slow_probe(result.took)
-            || result.is_timed && self.results.paths.get(index).is_some_and(is_still_poor)
-    }
-}
-
-/// The parts of a result that can confirm a problem.
-pub(super) struct ResultSigns<'a> {
-    outcome: &'a Outcome,
-    began: Ms,
-    took: Ms,
-    has_failed_address: bool,
-    /// Whether the probe's timing is part of its agent's path.
-    pub(super) is_timed: bool,
-}
-
-impl<'a> ResultSigns<'a> {
-    pub(super) fn of(result: &ProbeResult<'a>) -> Self {
-        let seen = result.seen;
+            self.current.has_cause(Some(VerdictCause::Checks)) && result.outcome != Outcome::Ok;
         let latest_attempt = result.addresses.attempts.last();
-        Self {
-            outcome: &seen.outcome,
-            began: seen.began,
-            took: seen.took,
-            has_failed_address: latest_attempt.is_some_and(|attempt| attempt.error.is_some()),
-            is_timed: result.is_complete || seen.confirms.is_none() && !result.is_extra,
-        }
+        fails_checks
+            || latest_attempt.is_some_and(|attempt| attempt.error.is_some())
+            || latency.is_slow() && latency.is_slow_probe(result.took)
+            || result.is_timed() && self.results.paths.get(index).is_some_and(is_still_poor)
     }
 }
 

@@ -4,7 +4,7 @@ use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use super::Evaluator;
-use super::input::{Arrival, Details};
+use super::input::Arrival;
 use crate::stages::evidence::{Decisive, Ending, Latency, Measurement, Parts};
 use crate::stages::rules::slow::durations;
 use crate::{Mesh, Ms};
@@ -14,11 +14,11 @@ const STRAIN_DELAY: Ms = 180_000;
 
 impl Evaluator {
     /// Passes a successful probe to its agent's record.
-    pub(super) fn record_latency(&mut self, (index, seen, mesh, now): Arrival, details: &Details) {
+    pub(super) fn record_latency(&mut self, (index, seen, mesh, now): Arrival) {
         // Confirmations are shorter than scheduled probes, but they are what ends an outage.
         let follows_outage = self.current.verdict == Verdict::Outage;
         let has_calls = seen.confirms != Some(false) || self.policy.calls.is_empty();
-        let may_end_slowdown = details.is_complete && self.results.ballots[index].latency.is_slow();
+        let may_end_slowdown = seen.is_complete && self.results.ballots[index].latency.is_slow();
         if seen.confirms.is_some() && !(follows_outage && has_calls) && !may_end_slowdown {
             return;
         }
@@ -30,9 +30,9 @@ impl Evaluator {
             .map_or(0, |path| path.detour_ms);
         let probe = Measurement {
             took: seen.took.saturating_sub(detour.into()),
-            parts: details.timing.as_ref().map(Parts::of).unwrap_or_default(),
+            parts: seen.timing.as_ref().map(Parts::of).unwrap_or_default(),
         };
-        let is_regular = seen.confirms.is_none() && !details.is_extra;
+        let is_regular = seen.confirms.is_none() && !seen.is_extra;
         let joins_slowdown = self.joins_slowdown(index, probe.took);
 
         let agent = &self.witnesses.panel.witnesses()[index].agent;

@@ -141,7 +141,7 @@ struct World {
 
 #[derive(Debug, Clone)]
 enum Event {
-    Outcome(Seen),
+    Outcome(Box<ProbeResult>),
     Test(u64, SelfTest),
     Start(Option<Ask>),
     Paused(bool, Ms),
@@ -294,7 +294,7 @@ impl World {
         };
         self.seq += 1;
         let is_failure = matches!(outcome, Outcome::Failed(_));
-        let seen = Seen {
+        let seen = ProbeResult {
             began: self.now,
             seq: self.seq,
             took,
@@ -307,10 +307,11 @@ impl World {
                 .flatten(),
             edge: (self.edge)(index),
             server: (self.server)(index, self.now),
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         let arrives = self.now + took + 50;
-        self.events.push((arrives, index, Event::Outcome(seen)));
+        self.events
+            .push((arrives, index, Event::Outcome(Box::new(seen))));
         if is_failure {
             let delay = if behavior == Behavior::Offline {
                 2500
@@ -352,20 +353,19 @@ impl World {
                     self.mesh.handle_failure(&agent, "elsewhere", self.now);
                 }
                 let result = ProbeResult {
-                    agent: &agent,
-                    eras: None,
-                    seen: &seen,
-                    http_status: None,
-                    host: crate::HostFacts::default(),
                     addresses: (self.addresses)(index, &seen),
                     timing: Some((self.timing)(index, seen.began)),
-                    are_calls_paused: false,
                     quota: self.gateway.as_ref().and_then(|it| it.stated(seen.seq)),
-                    is_extra: false,
                     is_complete: self.complete_probes.contains(&seen.seq),
-                    is_replayed: false,
+                    ..*seen
                 };
-                handle_result(&mut self.evaluator, &mut self.mesh, result, self.now);
+                handle_result(
+                    &mut self.evaluator,
+                    &mut self.mesh,
+                    &agent,
+                    result,
+                    self.now,
+                );
             }
             Event::Test(seq, test) => {
                 let attested = self.mesh.attest(&agent, &test, self.now);
@@ -489,4 +489,4 @@ fn scenario_plan(
 }
 
 /// What each result of an agent says about addresses.
-type AddressPlan = Box<dyn FnMut(usize, &Seen) -> AddressReport>;
+type AddressPlan = Box<dyn FnMut(usize, &ProbeResult) -> AddressReport>;

@@ -18,7 +18,7 @@ use super::evidence::Ballots;
 use super::view::View;
 use crate::agent_set::AgentSet;
 use crate::types::Queue;
-use crate::{Ask, Ms, Seen};
+use crate::{Ask, Ms, ProbeResult};
 use backoff::Backoff;
 use budget::{BUDGET_WINDOW, Budget, allowance, is_urgent};
 use congestion::{Congestion, Depth};
@@ -91,7 +91,12 @@ impl Confirmations {
     }
 
     /// Records what a probe took from the target's quota.
-    pub(crate) fn record_quota(&mut self, index: usize, seen: &Seen, stated: Option<StatedQuota>) {
+    pub(crate) fn record_quota(
+        &mut self,
+        index: usize,
+        seen: &ProbeResult,
+        stated: Option<StatedQuota>,
+    ) {
         if stated.is_some() || self.quota.is_some() {
             self.quota
                 .get_or_insert_default()

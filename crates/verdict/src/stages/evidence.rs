@@ -35,7 +35,7 @@ mod vote;
 use crate::agent_set::AgentSet;
 use crate::excuse::{Examination, Excuse, HostFacts};
 use crate::labels::VerdictCause;
-use crate::{Ms, Policy, Seen};
+use crate::{Ms, Policy, ProbeResult};
 use absent::AbsentAgents;
 pub(crate) use addresses::{AddressResults, Addresses, report_period};
 pub(crate) use ballot::{Ballot, Ballots, Observations, Pending};
@@ -140,7 +140,7 @@ impl Results {
         &mut self,
         index: usize,
         observations: Observations,
-        seen: &Seen,
+        seen: &ProbeResult,
         host: HostFacts,
         now: Ms,
     ) {

@@ -107,6 +107,7 @@ impl Transitions {
             why: String::new(),
             page,
             evidence: evidence(view, proposal, tally, memory),
+            place: None,
         };
         let share = explain(view, &mut change);
         memory.episode.extend_span(&mut change.evidence);

@@ -7,7 +7,7 @@ use model::verdict::Verdict;
 use super::{Evidence, Said, Transition};
 use crate::labels::{RuleId, VerdictCause};
 use crate::types::SPAN;
-use crate::{Ms, Seen};
+use crate::{Ms, ProbeResult};
 
 /// A result is late if it arrives this long after its probe ended. Only then can a backlog hold
 /// enough failures for a verdict.
@@ -52,10 +52,11 @@ pub fn past_outage(failing: Vec<Said>, period: Range<Ms>, now: Ms) -> Option<Tra
             span_ms: last.saturating_sub(period.start),
             ..Evidence::default()
         },
+        place: None,
     })
 }
 
 /// Returns whether a result comes from a backlog.
-pub(crate) const fn is_late(seen: &Seen, now: Ms) -> bool {
+pub(crate) const fn is_late(seen: &ProbeResult, now: Ms) -> bool {
     now > seen.began.saturating_add(seen.took) + MAX_DELAY
 }

@@ -15,7 +15,7 @@ use incident::Known;
 use model::Period;
 use model::monitor::{ErrorRateSpec, GateSpec};
 use model::verdict::Verdict;
-use verdict::Seen;
+use verdict::ProbeResult;
 
 use super::facts::Moment;
 use super::store::reread;
@@ -201,7 +201,7 @@ impl Gates {
         self.history.gates.last().map(answer)
     }
 
-    pub(super) fn handle_result(&mut self, agent: usize, seen: &Seen, now: Ms) {
+    pub(super) fn handle_result(&mut self, agent: usize, seen: &ProbeResult, now: Ms) {
         let (agent, took) = (AGENTS[agent].0, Duration::from_millis(seen.took));
         for watch in self.running.iter_mut().filter(|_| seen.confirms.is_none()) {
             watch.handle_probe(agent, seen.seq, seen.began, &seen.outcome, took, now);

@@ -10,7 +10,7 @@ use slo::{
     Alerts, Counts, Criteria, Grade, Objective, Period, Probe, Sample, Series, Timing, Witness,
     count, is_countable, mark_paged, staleness,
 };
-use verdict::Seen;
+use verdict::ProbeResult;
 
 use super::verdicts::{AGENTS, Verdicts};
 use crate::history::Slo;
@@ -109,7 +109,13 @@ impl SloCounter {
         (self.recent, self.found) = (Vec::new(), None);
     }
 
-    pub(super) fn handle_result(&mut self, monitor: usize, agent: usize, seen: &Seen, now: Ms) {
+    pub(super) fn handle_result(
+        &mut self,
+        monitor: usize,
+        agent: usize,
+        seen: &ProbeResult,
+        now: Ms,
+    ) {
         if self.is_defined && seen.confirms.is_none() {
             self.uncounted.push_back(StoredProbe {
                 monitor,

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use alerting::{AgentState, Graces, Sight};
 use model::verdict::Verdict;
 use verdict::{
-    Ask, Call, Evaluator, FindingList, Mesh, Policy, ProbeResult, Seen, SelfTestResult, Transition,
+    Ask, Call, Evaluator, FindingList, Mesh, Policy, ProbeResult, SelfTestResult, Transition,
     Witness, finding_list, handle_result, handle_self_test, handle_slow_probe, has_lost_route,
     may_have_relapsed, overdue_evidence, removes_vote, restore_agent, unserved_since,
 };
@@ -125,7 +125,8 @@ impl Verdicts {
                 handle_result(
                     &mut evaluator,
                     &mut self.mesh,
-                    result(agent, upload, true),
+                    agent,
+                    result(upload, true),
                     *at,
                 );
                 if has_failed(seen) {
@@ -223,7 +224,7 @@ impl Verdicts {
     pub(super) fn handle_result(&mut self, index: usize, agent: usize, upload: Upload, now: Ms) {
         let (name, seen) = (AGENTS[agent].0, &upload.seen);
         self.evaluate(index, |evaluator, mesh| {
-            handle_result(evaluator, mesh, result(name, &upload, false), now);
+            handle_result(evaluator, mesh, name, result(&upload, false), now);
             if has_failed(seen) {
                 handle_self_test(evaluator, mesh, self_test(name, &upload, false), now);
             }
@@ -297,7 +298,7 @@ impl Verdicts {
         })
     }
 
-    pub(super) fn evidence(&self, index: usize) -> impl Iterator<Item = (&str, &Seen)> {
+    pub(super) fn evidence(&self, index: usize) -> impl Iterator<Item = (&str, &ProbeResult)> {
         self.entries[index]
             .evidence
             .iter()
@@ -332,10 +333,22 @@ impl Verdicts {
     }
 }
 
-fn result<'a>(agent: &'a str, upload: &'a Upload, is_replayed: bool) -> ProbeResult<'a> {
+/// Lists every field, so that the simulation must supply a new one as the coordinator does.
+fn result(upload: &Upload, is_replayed: bool) -> ProbeResult {
+    let seen = upload.seen.clone();
     ProbeResult {
-        agent,
-        seen: &upload.seen,
+        began: seen.began,
+        seq: seen.seq,
+        took: seen.took,
+        outcome: seen.outcome,
+        tool: seen.tool,
+        confirms: seen.confirms,
+        retry_after: seen.retry_after,
+        is_browser_challenge: seen.is_browser_challenge,
+        call_limit: seen.call_limit,
+        edge: seen.edge,
+        instance: seen.instance,
+        server: seen.server,
         http_status: status(&upload.seen),
         host: upload.host,
         addresses: upload.measurements.addresses.clone(),

@@ -1,6 +1,6 @@
 //! The agents: their probes, their pauses, and the results that they buffer.
 
-use verdict::{Ask, HostFacts, Seen, SelfTest};
+use verdict::{Ask, HostFacts, ProbeResult, SelfTest};
 
 use super::{Event, World};
 use crate::coordinator::{Request, Upload};
@@ -133,7 +133,13 @@ impl World {
     }
 
     /// Returns the result of a probe that starts now, and records it in the truth.
-    fn probe(&mut self, monitor: usize, agent: usize, ask: Option<&Ask>, is_extra: bool) -> Seen {
+    fn probe(
+        &mut self,
+        monitor: usize,
+        agent: usize,
+        ask: Option<&Ask>,
+        is_extra: bool,
+    ) -> ProbeResult {
         let (now, server) = (self.now, &mut self.truth.monitors[monitor]);
         // The last token outlasts its issuer.
         let target = server
@@ -189,7 +195,7 @@ impl World {
 
     /// Applies what the agent's host and the monitor's obstacle do to a probe, and returns what the
     /// agent reports about its host.
-    fn disturb(&mut self, seen: &mut Seen, monitor: usize, agent: usize) -> HostFacts {
+    fn disturb(&mut self, seen: &mut ProbeResult, monitor: usize, agent: usize) -> HostFacts {
         let (server, host) = (&self.truth.monitors[monitor], self.truth.hosts[agent]);
         if let Some(obstacle) = server.obstacle {
             agents::obstruct(seen, obstacle);
@@ -216,7 +222,7 @@ impl World {
         facts
     }
 
-    fn self_test(&self, agent: usize, seen: &Seen) -> SelfTest {
+    fn self_test(&self, agent: usize, seen: &ProbeResult) -> SelfTest {
         self.truth.hosts[agent].self_test(self.truth.agents.len(), seen.began + seen.took)
     }
 

@@ -148,6 +148,7 @@ impl World {
                 independent_ok: 1,
                 ..Evidence::default()
             },
+            place: None,
         };
         run(self
             .tracker

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use incident::{MINUTE, Ms};
 use model::report::ServerInfo;
 use model::{Class, Failure, Outcome, Phase, Reason, Step};
-use verdict::{AddressReport, Attempt, AttemptKind, Seen, Timing};
+use verdict::{AddressReport, Attempt, AttemptKind, ProbeResult, Timing};
 
 pub(super) const TOOL: &str = "lookup";
 pub(super) const A: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -63,7 +63,7 @@ pub(super) struct Prober {
     checked_at: Ms,
     requested_at: Ms,
     unsent: Vec<Attempt>,
-    pub(super) backlog: Vec<(Seen, AddressReport)>,
+    pub(super) backlog: Vec<(ProbeResult, AddressReport)>,
 }
 
 impl Prober {
@@ -72,7 +72,7 @@ impl Prober {
         network: &Network,
         confirms: Option<bool>,
         now: Ms,
-    ) -> (Seen, AddressReport) {
+    ) -> (ProbeResult, AddressReport) {
         // A client falls back only if it cannot connect.
         let connected = network
             .addresses
@@ -93,7 +93,7 @@ impl Prober {
                 reason,
             })
         };
-        let seen = Seen {
+        let seen = ProbeResult {
             began: now,
             seq: now,
             took: 50 + 6 * Ms::from(network.round_trip_ms),
@@ -105,7 +105,7 @@ impl Prober {
                 name: "shop".into(),
                 version: version.into(),
             }),
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         let report = AddressReport {
             address: Some(address),

@@ -204,21 +204,12 @@ impl World {
 
                 for (seen, addresses) in prober.backlog.drain(..) {
                     let result = ProbeResult {
-                        agent,
-                        eras: None,
-                        seen: &seen,
-                        http_status: None,
-                        host: verdict::HostFacts::default(),
                         addresses,
                         timing: Some(network.timing()),
-                        are_calls_paused: false,
-                        quota: None,
-                        is_extra: false,
-                        is_complete: false,
-                        is_replayed: false,
+                        ..seen.clone()
                     };
                     self.mesh.handle_heard(agent, now);
-                    handle_result(evaluator, &mut self.mesh, result, now);
+                    handle_result(evaluator, &mut self.mesh, agent, result, now);
                     if seen.outcome.reason().is_some() {
                         let attested = self.mesh.attest(agent, &self_test(), now);
                         evaluator.handle_attestation(agent, seen.seq, attested, &self.mesh, now);

@@ -65,11 +65,12 @@ impl Fixture {
             why: String::new(),
             page: false,
             evidence: verdict::Evidence::default(),
+            place: Some("region:eu".to_owned()),
         };
         for _ in 0..count {
             let newest = self.store.transitions(&monitor, 1).await.unwrap();
             let number = newest.first().map_or(0, |(number, _)| *number);
-            let row = encode(&transition, Some("region:eu")).unwrap();
+            let row = encode(&transition).unwrap();
             assert!(
                 self.store
                     .transition(fence, &monitor, number, row)

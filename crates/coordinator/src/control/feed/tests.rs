@@ -120,9 +120,10 @@ impl Fixture {
             why: String::new(),
             page: true,
             evidence: verdict::transition::Evidence::default(),
+            place: None,
         };
         for _ in 0..count {
-            let row = transitions::encode(&transition, None).unwrap();
+            let row = transitions::encode(&transition).unwrap();
             self.append_row(row).await;
         }
     }

@@ -256,7 +256,7 @@ async fn unstored_transition_is_derived_again_after_a_restart() {
         let verdicts: Vec<_> = transitions.iter().map(|it| (it.verdict, it.page)).collect();
         assert_eq!(verdicts, [(model::verdict::Verdict::Outage, true)]);
     }
-    let row = transitions::encode(&derived[0], None).unwrap();
+    let row = transitions::encode(&derived[0]).unwrap();
     assert!(store.transition(fence, &id, 0, row).await.unwrap());
     assert_eq!(restart().await, [], "a stored transition is not repeated");
 }

@@ -217,6 +217,7 @@ mod tests {
                     failing: vec![failing_vote("eu-a", reason)],
                     ..Evidence::default()
                 },
+                place: None,
             };
             assert_eq!(
                 may_be_network_problem(&change),

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use model::{Outcome, Step};
 use rpc::{convert, v1};
-use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, Seen};
+use verdict::{AddressReport, Attempt, AttemptKind, DnsFacts, ProbeResult};
 
 /// Maximum number of checks that are read from one outcome.
 const MAX_CHECKS: usize = 16;
@@ -15,7 +15,7 @@ pub(crate) fn ip(bytes: &[u8]) -> Option<IpAddr> {
 }
 
 /// Skips a check that cannot be read, because the outcome is still valid.
-pub(super) fn of(record: &v1::ProbeOutcome, seen: &Seen) -> AddressReport {
+pub(super) fn of(record: &v1::ProbeOutcome, seen: &ProbeResult) -> AddressReport {
     let attempt = |check: &v1::AddressCheck| {
         Some(Attempt {
             address: ip(&check.address)?,
@@ -50,7 +50,7 @@ pub(super) fn of(record: &v1::ProbeOutcome, seen: &Seen) -> AddressReport {
 }
 
 /// Returns the address that a probe's outcome is about.
-fn probed_address(record: &v1::ProbeOutcome, seen: &Seen) -> Option<IpAddr> {
+fn probed_address(record: &v1::ProbeOutcome, seen: &ProbeResult) -> Option<IpAddr> {
     match &seen.outcome {
         // Checks call no tools and do not log in, so they could not confirm such a failure.
         Outcome::Failed(failure) if seen.tool.is_some() || failure.step == Step::Authorize => None,

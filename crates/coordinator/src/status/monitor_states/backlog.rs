@@ -29,8 +29,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct UnstoredTransition {
     pub(crate) monitor: String,
     pub(crate) transition: Transition,
-    /// The place of the fault, if it affects only some agents.
-    pub(crate) place: Option<String>,
     /// Number of the monitor's previous transition, set by the first attempt to store this one.
     /// Retries reuse it, so that they cannot store the transition twice.
     pub(crate) previous_number: OnceLock<u64>,
@@ -88,11 +86,10 @@ impl MonitorStates {
         state.append_twin_explanation(&monitor, &mut transition);
         self.clock.export_transition(&mut transition);
         let entry = state.monitors.get(monitor.as_str());
-        let place = entry.and_then(|entry| transition_place(&entry.evaluator, &transition));
+        transition.place = entry.and_then(|entry| transition_place(&entry.evaluator, &transition));
         state.unstored.push_back(Arc::new(UnstoredTransition {
             monitor: monitor.clone(),
             transition: transition.clone(),
-            place,
             previous_number: OnceLock::new(),
             first_attempt: OnceLock::new(),
         }));

@@ -2,13 +2,13 @@
 
 use model::Era;
 use rpc::{convert, v1, working_era};
-use verdict::{EraCheck, EraFinding, EraReport, Seen};
+use verdict::{EraCheck, EraFinding, EraReport, ProbeResult};
 
 /// Maximum number of checks that are read from one outcome.
 const MAX_CHECKS: usize = 16;
 
 /// Returns `None` unless the probe succeeded. Skips a check that cannot be read.
-pub(super) fn of(record: &v1::ProbeOutcome, seen: &Seen) -> Option<EraReport> {
+pub(super) fn of(record: &v1::ProbeOutcome, seen: &ProbeResult) -> Option<EraReport> {
     if seen.outcome.reason().is_some() {
         return None;
     }

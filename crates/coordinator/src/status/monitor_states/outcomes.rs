@@ -9,8 +9,7 @@ use model::{Outcome, response};
 use rpc::convert::{self, ConvertError};
 use rpc::{NOT_CHECKED, call_limit_of, v1};
 use verdict::{
-    Ms, ProbeResult, Seen, StatedQuota, Timing, handle_result, has_era_fault,
-    tool_with_wrong_results,
+    Ms, ProbeResult, StatedQuota, Timing, handle_result, has_era_fault, tool_with_wrong_results,
 };
 
 use super::probes::{Report, Shared};
@@ -42,7 +41,7 @@ impl MonitorStates {
         self.last_evidence.fetch_max(now, Ordering::Relaxed);
         let responder = Responder::in_record(record);
         let began = self.clock.ms(context.observed);
-        let mut seen = seen(record, outcome, context.seq, began);
+        let mut seen = seen(context, record, outcome, began);
         seen.server = responder.as_ref().and_then(|it| it.server.clone());
         let example = Example::of(context, record, &seen);
 
@@ -73,23 +72,11 @@ impl MonitorStates {
         (seen.edge, seen.instance) = names;
         let agent = &context.identity.agent;
         let has_new_drift = entry.add_known_faults(agent, record, &mut seen.outcome);
-        let result = ProbeResult {
-            agent,
-            seen: &seen,
-            http_status: http_status(record),
-            host: host_facts(record, began),
-            addresses: address_report::of(record, &seen),
-            eras: super::era_report::of(record, &seen),
-            timing: Some(timing(record)),
-            is_extra: gate_slots::is_extra(record.slot),
-            is_complete: record.is_complete,
-            are_calls_paused: record.are_calls_paused,
-            quota: record.quota.map(stated_quota),
-            is_replayed: context.is_replayed,
-        };
+        seen.addresses = address_report::of(record, &seen);
+        seen.eras = super::era_report::of(record, &seen);
         let evaluator = &mut entry.evaluator;
         let evaluations = evaluator.evaluations();
-        handle_result(evaluator, &mut state.mesh, result, now);
+        handle_result(evaluator, &mut state.mesh, agent, seen, now);
 
         let published = entry.published.as_ref();
         let is_unchanged = evaluator.evaluations() == evaluations
@@ -199,7 +186,7 @@ impl MonitorEntry {
         all: &mut BTreeMap<Arc<str>, ToolBaselines>,
         context: &RecordContext<'_>,
         record: &v1::ProbeOutcome,
-        seen: &Seen,
+        seen: &ProbeResult,
     ) {
         if let Some(timing) = &record.timing
             && !timing.calls.is_empty()
@@ -305,16 +292,21 @@ fn check_limits(record: &v1::ProbeOutcome) -> Result<(), ConvertError> {
     Ok(())
 }
 
-/// Converts an outcome record to the evaluator's input, without the responder.
-fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> Seen {
+/// Converts an outcome record to the evaluator's input, without the responder, the addresses and the eras.
+fn seen(
+    context: &RecordContext<'_>,
+    record: &v1::ProbeOutcome,
+    outcome: Outcome,
+    began: Ms,
+) -> ProbeResult {
     let retry_after = record
         .detail
         .as_ref()
         .map(|detail| detail.retry_after_seconds);
     let retry_after = retry_after.filter(|seconds| *seconds > 0);
-    Seen {
+    ProbeResult {
         began,
-        seq,
+        seq: context.seq,
         took: record.total_us / 1000,
         outcome,
         tool: (!record.failed_tool.is_empty()).then(|| record.failed_tool.clone()),
@@ -323,7 +315,15 @@ fn seen(record: &v1::ProbeOutcome, outcome: Outcome, seq: u64, began: Ms) -> See
         is_browser_challenge: record.is_browser_challenge()
             && record.reason() == v1::Reason::WafChallenge,
         call_limit: call_limit_of(record),
-        ..Seen::default()
+        http_status: http_status(record),
+        host: host_facts(record, began),
+        timing: Some(timing(record)),
+        is_extra: gate_slots::is_extra(record.slot),
+        is_complete: record.is_complete,
+        are_calls_paused: record.are_calls_paused,
+        quota: record.quota.map(stated_quota),
+        is_replayed: context.is_replayed,
+        ..ProbeResult::default()
     }
 }
 

@@ -6,7 +6,7 @@
 use model::Outcome;
 use model::login::is_challenge;
 use rpc::{MAX_WATCHED_FAULTS, WatchedFault, v1};
-use verdict::Seen;
+use verdict::ProbeResult;
 
 /// The latest subjects that have failed for an agent which had seen them work.
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub(super) struct Regressions(Vec<u64>);
 impl Regressions {
     /// Learns from a record, and makes its result a failure if it has a known regression. Returns
     /// `true` if it has changed the result.
-    pub(super) fn apply(&mut self, record: &v1::ProbeOutcome, seen: &mut Seen) -> bool {
+    pub(super) fn apply(&mut self, record: &v1::ProbeOutcome, seen: &mut ProbeResult) -> bool {
         let mut is_changed = false;
         for fault in WatchedFault::all_in(record) {
             let is_known = self.0.contains(&fault.subject);
@@ -45,7 +45,12 @@ mod tests {
         reason: Reason::ToolError,
     };
 
-    fn apply(known: &mut Regressions, subject: u64, has_worked: bool, outcome: Outcome) -> Seen {
+    fn apply(
+        known: &mut Regressions,
+        subject: u64,
+        has_worked: bool,
+        outcome: Outcome,
+    ) -> ProbeResult {
         let fault = WatchedFault {
             subject,
             has_worked,
@@ -56,9 +61,9 @@ mod tests {
             watched_faults: vec![fault.encode()],
             ..Default::default()
         };
-        let mut seen = Seen {
+        let mut seen = ProbeResult {
             outcome,
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         known.apply(&record, &mut seen);
         seen

@@ -3,7 +3,7 @@
 use model::{Outcome, Reason};
 
 use super::{Arrival, Evaluator};
-use crate::excuse::{Excuse, HostFacts};
+use crate::excuse::Excuse;
 use crate::stages::evidence::Observations;
 
 impl Evaluator {
@@ -23,13 +23,9 @@ impl Evaluator {
     }
 
     /// Repeats a probe that a passing fault of the agent's host has spoilt. Returns whether it did.
-    pub(super) fn repeat_if_spoilt(
-        &mut self,
-        (index, seen, _, now): Arrival,
-        host: &HostFacts,
-    ) -> bool {
+    pub(super) fn repeat_if_spoilt(&mut self, (index, seen, _, now): Arrival) -> bool {
         let is_spoilt = seen.outcome.reason() == Some(Reason::ProberInternal)
-            && Excuse::shown_by(host)
+            && Excuse::shown_by(&seen.host)
                 .next()
                 .is_some_and(Excuse::is_sporadic);
         is_spoilt && self.repeat_probe(index, seen.confirms.is_some(), now)
@@ -40,7 +36,6 @@ impl Evaluator {
         &mut self,
         (index, seen, ..): Arrival,
         found: Option<&Observations>,
-        http_status: u16,
     ) {
         // Restarts during maintenance must not count as intermittent failures afterwards.
         if self.in_maintenance {
@@ -49,29 +44,31 @@ impl Evaluator {
 
         for (level, observation) in found.into_iter().flatten().enumerate() {
             if let Some(observation) = *observation {
-                self.results
-                    .record_sample(index, level, observation, seen.began, http_status);
+                self.results.record_sample(
+                    index,
+                    level,
+                    observation,
+                    seen.began,
+                    seen.http_status.unwrap_or(0),
+                );
             }
         }
     }
 
     /// Records what an agent's newest result shows, apart from its votes.
-    pub(super) fn record_latest(
-        &mut self,
-        (index, seen, mesh, now): Arrival,
-        http_status: u16,
-        host: &HostFacts,
-    ) {
+    pub(super) fn record_latest(&mut self, (index, seen, mesh, now): Arrival) {
         let results = &mut self.results;
         results.ballots[index].record_result(&seen.outcome, now);
-        results.ballots[index].record_route(host, seen.began);
+        results.ballots[index].record_route(&seen.host, seen.began);
         results.edges.record(index, seen, now);
         let versions = &mut results.server_versions;
         versions.record(&mut results.ballots, index, seen, now);
         self.confirmations.handle_result(index);
 
         let view = view!(self, mesh, now);
-        self.memory.block.track(&view, index, seen, http_status);
+        self.memory
+            .block
+            .track(&view, index, seen, seen.http_status.unwrap_or(0));
         self.memory.browser_challenges.track(index, seen);
         self.memory.lasting_limit.track(&view, index, seen);
         if let (Some(rule), None) = (&mut self.memory.alternative_rule, seen.confirms) {

@@ -269,26 +269,22 @@ fn paused_calls_do_not_show_that_an_earlier_call_works() {
         world.evaluator = Evaluator::new(Policy { calls, ..policy() }, 0);
         world.evaluator.assign(witnesses, 0);
 
-        let seen = Seen {
+        let seen = ProbeResult {
             outcome: failed(Step::ToolsCall, Reason::RateLimited),
             tool: Some("search".to_owned()),
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         let result = ProbeResult {
-            agent: "agent-0",
-            eras: None,
-            seen: &seen,
-            http_status: None,
-            host: crate::HostFacts::default(),
-            addresses: AddressReport::default(),
-            timing: None,
             are_calls_paused,
-            quota: None,
-            is_extra: false,
-            is_complete: false,
-            is_replayed: false,
+            ..seen
         };
-        handle_result(&mut world.evaluator, &mut world.mesh, result, 100);
+        handle_result(
+            &mut world.evaluator,
+            &mut world.mesh,
+            "agent-0",
+            result,
+            100,
+        );
         let test = world.test(0);
         let attested = world.mesh.attest("agent-0", &test, 200);
         world

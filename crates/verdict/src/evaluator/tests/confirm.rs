@@ -30,7 +30,7 @@ fn confirmations_stay_within_their_budget() {
 fn early_and_late_self_tests_count() {
     let mut world = World::new(8, |_, _| Behavior::Healthy);
     world.run(30 * SECOND);
-    let failed = |seq| Seen {
+    let failed = |seq| ProbeResult {
         began: 30 * SECOND,
         seq,
         took: 20,
@@ -39,7 +39,7 @@ fn early_and_late_self_tests_count() {
             phase: Phase::Connect,
             reason: Reason::TcpRefused,
         }),
-        ..Seen::default()
+        ..ProbeResult::default()
     };
     let (evaluator, mesh) = (&mut world.evaluator, &world.mesh);
     let fails = |evaluator: &Evaluator| evaluator.results.ballots.votes(0)[0].fails();
@@ -66,7 +66,7 @@ fn confirmation_gets_the_timeout_of_the_monitor() {
     assert!(world.evaluator.results.ballots[1].took().is_none());
     let mut timeouts = Vec::new();
     let now = world.now;
-    let seen = Seen {
+    let seen = ProbeResult {
         began: now - 100,
         seq: 9001,
         took: 20,
@@ -75,7 +75,7 @@ fn confirmation_gets_the_timeout_of_the_monitor() {
             phase: Phase::Connect,
             reason: Reason::TcpReset,
         }),
-        ..Seen::default()
+        ..ProbeResult::default()
     };
     world
         .evaluator

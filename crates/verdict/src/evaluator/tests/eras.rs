@@ -3,7 +3,7 @@
 use model::Era;
 
 use super::*;
-use crate::{Baselines, EraCheck, EraFinding, EraReport, HostFacts};
+use crate::{Baselines, EraCheck, EraFinding, EraReport};
 
 const FAILS: EraFinding = EraFinding::Fails(Step::Initialize);
 const MINUTE: Ms = 60 * SECOND;
@@ -92,31 +92,18 @@ impl Fleet {
         });
 
         world.seq += 1;
-        let seen = Seen {
+        let seen = ProbeResult {
             began: now,
             seq: world.seq,
             took: 100,
             outcome,
-            ..Seen::default()
+            ..ProbeResult::default()
         };
-        let result = ProbeResult {
-            agent,
-            seen: &seen,
-            http_status: None,
-            host: HostFacts::default(),
-            addresses: AddressReport::default(),
-            eras,
-            timing: None,
-            are_calls_paused: false,
-            quota: None,
-            is_extra: false,
-            is_complete: false,
-            is_replayed: false,
-        };
+        let result = ProbeResult { eras, ..seen };
         for name in names() {
             world.mesh.handle_heard(&name, now);
         }
-        handle_result(&mut world.evaluator, &mut world.mesh, result, now);
+        handle_result(&mut world.evaluator, &mut world.mesh, agent, result, now);
         let transitions = std::iter::from_fn(|| world.evaluator.poll_transition());
         world.log.extend(transitions);
     }

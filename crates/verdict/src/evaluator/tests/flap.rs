@@ -126,12 +126,12 @@ fn flap_history_survives_a_restart() {
                 phase: Phase::Connect,
                 reason: Reason::TcpRefused,
             });
-            let seen = Seen {
+            let seen = ProbeResult {
                 began: secs(second),
                 seq,
                 took: 20,
                 outcome: if is_down { refused } else { Outcome::Ok },
-                ..Seen::default()
+                ..ProbeResult::default()
             };
             evaluator.handle_outcome(&agent, &seen, &silent, secs(second));
             if is_down {

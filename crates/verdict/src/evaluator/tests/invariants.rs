@@ -65,9 +65,9 @@ fn with_edges(first: AgentSet, unknown: AgentSet) -> World {
     let mut world = World::new(8, |_, _| Behavior::Healthy);
     for agent in (0..8_usize).filter(|agent| !unknown.contains(*agent)) {
         let edge = if first.contains(agent) { 1 } else { 2 };
-        let seen = Seen {
+        let seen = ProbeResult {
             edge: Some(format!("edge-{edge}")),
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         world.evaluator.results.edges.record(agent, &seen, 0);
     }
@@ -172,7 +172,7 @@ proptest! {
             format!("{:?}", (&it.results, &it.current, &it.transitions, &it.confirmations, &it.mesh_report))
         };
         let before = state(&world.evaluator);
-        let late = Seen {
+        let late = ProbeResult {
             began: world.now - policy().ttl() - 1,
             seq: 1_000_000,
             took: 20,
@@ -181,7 +181,7 @@ proptest! {
                 phase: Phase::Connect,
                 reason: Reason::TcpRefused,
             }),
-            ..Seen::default()
+            ..ProbeResult::default()
         };
         world.evaluator.handle_outcome(&names()[agent], &late, &world.mesh, world.now);
         prop_assert_eq!(before, state(&world.evaluator));

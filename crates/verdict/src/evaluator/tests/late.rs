@@ -103,12 +103,14 @@ fn late_successes_disprove_an_outage_once_even_after_a_restart() {
         }
 
         for began in (60..300).step_by(10).map(|second| second * SECOND) {
-            let seen = Seen {
+            let seen = ProbeResult {
                 began,
                 seq: began,
-                ..Seen::default()
+                ..ProbeResult::default()
             };
-            world.events.push((world.now, 0, Event::Outcome(seen)));
+            world
+                .events
+                .push((world.now, 0, Event::Outcome(Box::new(seen))));
         }
         world.run(600 * SECOND);
 

@@ -208,10 +208,10 @@ fn failure_in_a_short_replay_is_confirmed_once_the_agents_are_back() {
     world.run(1210 * SECOND);
     let (mut evaluator, now) = (restarted(&world), world.now);
     evaluator.handle_policy(world.evaluator.policy().clone(), now);
-    let seen = Seen {
+    let seen = ProbeResult {
         began: now,
         outcome: failed(Step::Initialize, Reason::TcpRefused),
-        ..Seen::default()
+        ..ProbeResult::default()
     };
     evaluator.handle_outcome("agent-0", &seen, &world.mesh, now);
     while evaluator.poll_ask().is_some() {}

@@ -140,14 +140,15 @@ fn a_barrier_must_stop_every_probe() {
                 } else {
                     Outcome::Ok
                 };
-                let seen = Seen {
+                let seen = ProbeResult {
                     began: now,
                     seq,
                     outcome,
-                    ..Seen::default()
+                    http_status: (status != 0).then_some(status),
+                    ..ProbeResult::default()
                 };
                 let (evaluator, mesh) = (&mut world.evaluator, &world.mesh);
-                evaluator.handle_response(&agent, &seen, status, mesh, now);
+                evaluator.handle_outcome(&agent, &seen, mesh, now);
                 evaluator.handle_attestation(&agent, seq, Attested::Full, mesh, now);
             }
             assert_eq!(

@@ -129,13 +129,13 @@ fn overtaken_probe_still_counts_for_its_tool() {
     let mut world = World::every(MINUTE, 1, |_, _| Behavior::Healthy);
     world.run(50 * SECOND);
     let (evaluator, mesh) = (&mut world.evaluator, &world.mesh);
-    let confirmation = Seen {
+    let confirmation = ProbeResult {
         began: 63 * SECOND,
         confirms: Some(false),
-        ..Seen::default()
+        ..ProbeResult::default()
     };
     evaluator.handle_outcome("agent-0", &confirmation, mesh, 63_100);
-    let scheduled = Seen {
+    let scheduled = ProbeResult {
         began: 60 * SECOND,
         seq: 7,
         outcome: Outcome::of_failure(Failure {
@@ -144,7 +144,7 @@ fn overtaken_probe_still_counts_for_its_tool() {
             reason: Reason::HttpTimeoutHeaders,
         }),
         tool: Some("lookup".to_owned()),
-        ..Seen::default()
+        ..ProbeResult::default()
     };
     evaluator.handle_outcome("agent-0", &scheduled, mesh, 65 * SECOND);
     evaluator.handle_attestation("agent-0", 7, Attested::Full, mesh, 65_200);

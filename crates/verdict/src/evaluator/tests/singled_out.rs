@@ -128,15 +128,15 @@ fn panel_can_shrink_while_every_probe_is_rate_limited() {
         }
         mesh.handle_heard(agent, began);
         let outcome = failed(Step::Initialize, Reason::RateLimited);
-        evaluator.handle_response(
+        evaluator.handle_outcome(
             agent,
-            &Seen {
+            &ProbeResult {
                 began,
                 seq,
                 outcome,
-                ..Seen::default()
+                http_status: Some(429),
+                ..ProbeResult::default()
             },
-            429,
             &mesh,
             began,
         );
@@ -177,11 +177,11 @@ fn results_queued_behind_a_stall_keep_the_verdict() {
         let (evaluator, mut now) = (&mut world.evaluator, world.now + stall);
         evaluator.handle_timeout(&world.mesh, now);
         for began in (world.now..now).step_by(500) {
-            let seen = Seen {
+            let seen = ProbeResult {
                 began,
                 seq: began,
                 outcome: Outcome::Ok,
-                ..Seen::default()
+                ..ProbeResult::default()
             };
             evaluator.handle_outcome("agent-0", &seen, &world.mesh, now);
             evaluator.handle_timeout(&world.mesh, now + 10);
@@ -247,11 +247,11 @@ fn block_during_a_tool_failure_is_no_lockout_when_the_other_agent_stops() {
                     if second % interval != index * interval / 2 {
                         continue;
                     }
-                    let mut seen = Seen {
+                    let mut seen = ProbeResult {
                         began: now,
                         seq: second,
                         outcome: Outcome::Ok,
-                        ..Seen::default()
+                        ..ProbeResult::default()
                     };
                     if index == 0 && second >= block {
                         seen.outcome = failed(Step::Initialize, Reason::Forbidden);

@@ -155,7 +155,7 @@ fn failures_from_a_time_without_a_connection_do_not_page() {
         world.evaluator.policy.interval = MINUTE; // no uploaded result has expired
         world.run(370 * SECOND);
         for (agent, second) in (0..locations.len()).flat_map(|n| (30..37).map(move |s| (n, s))) {
-            let seen = Seen {
+            let seen = ProbeResult {
                 began: second * 10 * SECOND,
                 seq: 1_000_000 + second,
                 outcome: Outcome::of_failure(Failure {
@@ -163,10 +163,10 @@ fn failures_from_a_time_without_a_connection_do_not_page() {
                     phase: Phase::Dns,
                     reason: Reason::DnsTimeout,
                 }),
-                ..Seen::default()
+                ..ProbeResult::default()
             };
             let test = Event::Test(seen.seq, SelfTest::default());
-            world.handle(agent, Event::Outcome(seen));
+            world.handle(agent, Event::Outcome(Box::new(seen)));
             world.handle(agent, test);
         }
         world.run(600 * SECOND);

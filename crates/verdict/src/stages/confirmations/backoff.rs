@@ -6,7 +6,7 @@ use crate::stages::evidence::{Observation, Pending, Vote};
 use crate::stages::rules::Memory;
 use crate::stages::view::View;
 use crate::types::{MAX_PAUSE, PROTOCOL, Queue};
-use crate::{Ms, Seen};
+use crate::{Ms, ProbeResult};
 
 /// Number of agents that must be rate-limited before all agents are asked to back off.
 const MIN_LIMITED_AGENTS: usize = 2;
@@ -39,7 +39,7 @@ impl Backoff {
     }
 
     /// Pauses the confirmations if the target has rate-limited the probe.
-    pub(crate) fn pause_if_limited(&mut self, view: &View, index: usize, seen: &Seen) {
+    pub(crate) fn pause_if_limited(&mut self, view: &View, index: usize, seen: &ProbeResult) {
         let is_rate_limit = seen.outcome.reason() == Some(Reason::RateLimited);
         if !is_rate_limit || view.faulty().contains(index) {
             return;

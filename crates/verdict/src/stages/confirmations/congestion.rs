@@ -9,7 +9,7 @@ use model::{Class, Reason};
 use crate::stages::evidence::{Observation, Observations};
 use crate::stages::view::View;
 use crate::types::PROTOCOL;
-use crate::{Ms, Seen};
+use crate::{Ms, ProbeResult};
 
 /// A probe is slow if it takes this much longer than its agent's last success, which allows for a
 /// long network path.
@@ -58,7 +58,13 @@ struct SlowProbe {
 
 impl Congestion {
     /// Records the result of the agent at `index`. Call this before the result becomes a vote.
-    pub(crate) fn record(&mut self, view: &View, index: usize, seen: &Seen, found: &Observations) {
+    pub(crate) fn record(
+        &mut self,
+        view: &View,
+        index: usize,
+        seen: &ProbeResult,
+        found: &Observations,
+    ) {
         let failed_level = found
             .iter()
             .position(|level| level.is_some_and(Observation::is_fail));
@@ -151,7 +157,7 @@ impl Congestion {
 }
 
 /// Returns whether a probe occupied the server for long. `usual` is its agent's last success.
-fn is_slow(seen: &Seen, usual: Option<Ms>) -> bool {
+fn is_slow(seen: &ProbeResult, usual: Option<Ms>) -> bool {
     let threshold = (usual.unwrap_or(0) + SLOW_EXCESS).min(ALWAYS_SLOW);
     let is_unreached = matches!(
         seen.outcome.reason(),

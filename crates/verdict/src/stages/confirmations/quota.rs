@@ -11,7 +11,7 @@ use model::{Outcome, Reason, Step};
 use crate::agent_set::AgentSet;
 use crate::stages::rules::share::LONG_RUN;
 use crate::stages::view::View;
-use crate::{Ms, Seen};
+use crate::{Ms, ProbeResult};
 
 /// A page before [`LONG_RUN`] needs this many probes within [`BURST_TIME`]. A shorter burst decides nothing.
 const BURST_PROBES: u64 = 8;
@@ -67,7 +67,7 @@ pub(crate) struct Quota {
 
 impl Quota {
     /// Records what a probe took from the quota.
-    pub(crate) fn record(&mut self, index: usize, seen: &Seen, stated: Option<StatedQuota>) {
+    pub(crate) fn record(&mut self, index: usize, seen: &ProbeResult, stated: Option<StatedQuota>) {
         let reading = self.readings.entry(index).or_default();
         if seen.began < reading.began {
             return;

@@ -6,7 +6,7 @@ use super::ballot::Observations;
 use super::vote::{Checks, Observation};
 use crate::labels::Harm;
 use crate::types::PROTOCOL;
-use crate::{Call, Policy, Seen};
+use crate::{Call, Policy, ProbeResult};
 
 const PASSED: Observation = Observation::Ok(Checks::Passed);
 
@@ -53,7 +53,7 @@ pub fn fails_noticed_check(outcome: &Outcome) -> bool {
 }
 
 /// Returns the result's observations by level, or `None` if it shows nothing about the target.
-pub(crate) fn classify(policy: &Policy, seen: &Seen) -> Option<Observations> {
+pub(crate) fn classify(policy: &Policy, seen: &ProbeResult) -> Option<Observations> {
     let ran = |call: &Call| {
         seen.confirms
             .is_none_or(|with_calls| with_calls && call.is_repeatable)

@@ -6,7 +6,7 @@ use model::Reason;
 use crate::agent_set::AgentSet;
 use crate::labels::Scope;
 use crate::witness::MAX_WITNESSES;
-use crate::{Ms, Seen};
+use crate::{Ms, ProbeResult};
 
 /// Maximum number of tracked edges, and of tracked instances. Further ones are treated as unknown.
 const MAX_NAMES: usize = 16;
@@ -74,7 +74,7 @@ pub(crate) struct Edges {
 
 impl Edges {
     /// Records the edge and the instance that served a probe.
-    pub(crate) fn record(&mut self, index: usize, seen: &Seen, now: Ms) {
+    pub(crate) fn record(&mut self, index: usize, seen: &ProbeResult, now: Ms) {
         if let Some(edge) = &seen.edge {
             let edge = self.intern(edge);
             if self.by_agent.len() <= index {

@@ -9,7 +9,7 @@ use model::report::ServerInfo;
 
 use super::ballot::Ballots;
 use crate::agent_set::AgentSet;
-use crate::{Ms, Seen};
+use crate::{Ms, ProbeResult};
 
 /// Maximum number of tracked versions. The least recently seen one is evicted.
 const MAX_VERSIONS: usize = 8;
@@ -154,7 +154,13 @@ impl ServerVersions {
 
     /// Records the version that responded to an agent. A result without a version means that it is
     /// unchanged.
-    pub(crate) fn record(&mut self, ballots: &mut Ballots, index: usize, seen: &Seen, now: Ms) {
+    pub(crate) fn record(
+        &mut self,
+        ballots: &mut Ballots,
+        index: usize,
+        seen: &ProbeResult,
+        now: Ms,
+    ) {
         if !matches!(seen.outcome, Outcome::Ok | Outcome::Degraded { .. }) {
             return;
         }

@@ -10,7 +10,7 @@ use crate::labels::{RuleId, VerdictCause};
 use crate::rule::Count;
 use crate::stages::view::{Tally, View};
 use crate::transition::Said;
-use crate::{Evidence, Ms, Policy, Rule, Seen, Witness};
+use crate::{Evidence, Ms, Policy, ProbeResult, Rule, Witness};
 
 /// The rule's state and each agent's last result.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl AlternativeRule {
     }
 
     /// Records a scheduled probe. Other tools have no confirmations.
-    pub(crate) fn record(&mut self, index: usize, seen: &Seen, now: Ms) {
+    pub(crate) fn record(&mut self, index: usize, seen: &ProbeResult, now: Ms) {
         let error = match &seen.outcome {
             Outcome::Ok | Outcome::Degraded { .. } => None,
             Outcome::Inconclusive { .. } => return,

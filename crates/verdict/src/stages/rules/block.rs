@@ -10,7 +10,7 @@ use crate::agent_set::AgentSet;
 use crate::labels::{RuleId, VerdictCause};
 use crate::stages::view::{Tally, View};
 use crate::types::PROTOCOL;
-use crate::{Ms, Seen, Transition};
+use crate::{Ms, ProbeResult, Transition};
 
 /// The time and the number of probes for which a block must hold.
 const MIN_DURATION: Ms = 25_000;
@@ -110,7 +110,7 @@ impl TotalBlock {
     }
 
     /// Records a result, which continues the run, starts another or ends it.
-    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, status: u16) {
+    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &ProbeResult, status: u16) {
         self.has_met_limit |= matches!(
             seen.outcome.reason(),
             Some(Reason::TlsUnsupported | Reason::BudgetExceeded)
@@ -132,7 +132,7 @@ impl TotalBlock {
     }
 
     /// Returns whether a result neither meets the block nor shows that clients get through.
-    fn shows_nothing(&self, view: &View, index: usize, seen: &Seen) -> bool {
+    fn shows_nothing(&self, view: &View, index: usize, seen: &ProbeResult) -> bool {
         let (reason, voters) = (seen.outcome.reason(), voters(view));
         let class = reason
             .filter(|reason| *reason != Reason::DnsBlockedAddr)

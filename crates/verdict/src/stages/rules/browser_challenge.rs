@@ -5,7 +5,7 @@ use model::Reason;
 use model::verdict::Verdict;
 
 use super::Proposal;
-use crate::Seen;
+use crate::ProbeResult;
 use crate::agent_set::AgentSet;
 use crate::labels::VerdictCause;
 use crate::stages::view::{Tally, View, tally_without};
@@ -19,7 +19,7 @@ pub(crate) struct BrowserChallenges(AgentSet);
 
 impl BrowserChallenges {
     /// Records an agent's newest result.
-    pub(crate) fn track(&mut self, index: usize, seen: &Seen) {
+    pub(crate) fn track(&mut self, index: usize, seen: &ProbeResult) {
         if seen.is_browser_challenge {
             self.0.insert(index);
         } else {

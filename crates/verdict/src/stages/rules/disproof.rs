@@ -9,7 +9,7 @@ use super::majority::is_most;
 use super::singled_out::MIN_OVERLAP;
 use crate::excuse::Canaries;
 use crate::transition::lateness::{is_late, is_past_outage};
-use crate::{Evidence, Ms, Seen, Transition};
+use crate::{Evidence, Ms, ProbeResult, Transition};
 
 /// The latest outage, while agents that had no part in it may still deliver their results.
 #[derive(Debug, Default)]
@@ -115,7 +115,7 @@ impl Disproof {
     }
 
     /// Records a result, however old it is.
-    pub(crate) fn track(&mut self, agent: &str, seen: &Seen, canaries: Canaries, now: Ms) {
+    pub(crate) fn track(&mut self, agent: &str, seen: &ProbeResult, canaries: Canaries, now: Ms) {
         let Some(outage) = &mut self.0 else {
             return;
         };

@@ -8,7 +8,7 @@ use crate::current::implies_success;
 use crate::labels::VerdictCause;
 use crate::stages::evidence::Observations;
 use crate::stages::view::View;
-use crate::{Evidence, Ms, Seen, Transition};
+use crate::{Evidence, Ms, ProbeResult, Transition};
 
 #[derive(Debug, Default)]
 pub(crate) struct Episode {
@@ -43,7 +43,13 @@ impl Episode {
         self.has_fault = past.iter().rfold(false, has_fault_after);
     }
 
-    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, found: &Observations) {
+    pub(crate) fn track(
+        &mut self,
+        view: &View,
+        index: usize,
+        seen: &ProbeResult,
+        found: &Observations,
+    ) {
         let verdict = view.current.verdict;
         if view.witnesses.blocked.contains(index) && !implies_success(verdict) {
             return;

@@ -6,7 +6,7 @@ use model::{Outcome, Reason};
 use crate::current::implies_success;
 use crate::stages::view::View;
 use crate::types::MAX_PAUSE;
-use crate::{Ms, Seen, Transition};
+use crate::{Ms, ProbeResult, Transition};
 
 /// How long a limit must outlast its stated wait. Agents probe again in that time.
 const MARGIN: Ms = 60_000;
@@ -62,7 +62,7 @@ impl LastingLimit {
         }
     }
 
-    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen) {
+    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &ProbeResult) {
         let is_limited = seen.outcome.reason() == Some(Reason::RateLimited);
         let is_witness = || !(view.faulty() | view.witnesses.blocked).contains(index);
         if !is_limited && self.run.is_none() || !is_witness() {

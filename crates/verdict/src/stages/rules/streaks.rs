@@ -17,7 +17,7 @@ use crate::stages::view::View;
 use crate::transition::episode_times::Recovery;
 use crate::transition::lateness::is_late;
 use crate::types::PROTOCOL;
-use crate::{Ms, Policy, Seen, Transition};
+use crate::{Ms, Policy, ProbeResult, Transition};
 use streak::{Error, Kind, LASTING_SUCCESS, Streak};
 
 /// Fewer late errors in a row than this do not reopen an episode that has ended.
@@ -37,7 +37,7 @@ pub(crate) struct Streaks {
 
 impl Streaks {
     /// Records a result, however old it is.
-    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &Seen, host: HostFacts) {
+    pub(crate) fn track(&mut self, view: &View, index: usize, seen: &ProbeResult, host: HostFacts) {
         let reason = seen.outcome.reason();
         if reason.is_none() && self.streaks.is_empty() {
             return;
@@ -86,7 +86,7 @@ impl Streaks {
         view: &View,
         agent: &str,
         kind: Kind,
-        seen: &Seen,
+        seen: &ProbeResult,
         latest: (Error, HostFacts),
     ) {
         let (error, host) = latest;

@@ -12,7 +12,7 @@ use crate::stages::evidence::classify;
 use crate::stages::view::View;
 use crate::transition::Said;
 use crate::transition::lateness::{is_late, is_past_outage, past_outage};
-use crate::{Ms, Seen, Transition};
+use crate::{Ms, ProbeResult, Transition};
 
 /// How long a late failure postpones the evaluation.
 const BACKLOG_WAIT: Ms = 2000;
@@ -122,7 +122,7 @@ impl Backlog {
     fn add_failure(
         &mut self,
         agent: &str,
-        seen: &Seen,
+        seen: &ProbeResult,
         error: (Step, Reason),
         host: HostFacts,
         now: Ms,
@@ -167,7 +167,7 @@ impl Late {
         &mut self,
         view: &View,
         index: usize,
-        seen: &Seen,
+        seen: &ProbeResult,
         host: HostFacts,
         next: &mut Ms,
     ) -> bool {
