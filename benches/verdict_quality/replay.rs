@@ -310,7 +310,7 @@ impl<'a, S: Source> Replay<'a, S> {
         self.mesh.handle_heard(&agent, at);
         let test = self.test(&sample.test);
         let evaluator = &mut self.evaluators[sample.target];
-        let result = measurements::result(seen.clone(), sample.round_trip);
+        let result = measurements::result(seen, sample.round_trip);
         handle_result(evaluator, &mut self.mesh, &agent, result, at);
         if is_failure {
             let attested = self.mesh.attest(&agent, &test, at);

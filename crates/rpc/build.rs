@@ -13,8 +13,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.binpb"), descriptors.encode_to_vec())?;
     tonic_prost_build::configure()
-        // Most outcomes lack this field, and should not grow by its size.
+        // Most outcomes lack these fields, and should not grow by their size.
         .boxed(".parallax.v1.ProbeOutcome.host")
+        .boxed(".parallax.v1.OutcomeDetail.failure")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -299,6 +299,22 @@ fn summary(report: &Report) -> String {
     report.summary.clone()
 }
 
+fn failure_parts(report: &Report) -> Option<v1::FailureParts> {
+    let Outcome::Failed(failure) = &report.outcome else {
+        return None;
+    };
+    let finding = probe::finding(report, failure).unwrap_or_default();
+    let step = report.failed_step();
+    let call = step.and_then(|step| step.call);
+    Some(v1::FailureParts {
+        finding: truncate(&finding, limits::MAX_TEXT_BYTES),
+        quote: step.and_then(|step| step.quote.clone()).unwrap_or_default(),
+        rpc_code: step.and_then(|step| step.rpc_code),
+        call_number: call.map_or(0, |call| call.number),
+        call_count: call.map_or(0, |call| call.count),
+    })
+}
+
 fn detail(report: &Report) -> v1::OutcomeDetail {
     let failed = report.failed_step();
     let connection = report.connection.as_ref();
@@ -317,6 +333,7 @@ fn detail(report: &Report) -> v1::OutcomeDetail {
             .map(|cert| hex::decode(&cert.sha256).unwrap_or_default())
             .unwrap_or_default(),
         text,
+        failure: failure_parts(report).map(Box::new),
         http_status: failed
             .and_then(|step| step.http_status)
             .unwrap_or_default()

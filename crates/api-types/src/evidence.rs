@@ -46,6 +46,9 @@ pub struct EvidenceRecord {
     pub phases: Vec<PhaseTiming>,
     /// Description of the problem. This is untrusted text and is escaped.
     pub detail: Option<String>,
+    /// The parts of `detail`. Present for a failed probe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<crate::failures::FailureParts>,
     /// W3C trace ID of the probe, if the monitor sets `trace_context`.
     pub trace_id: Option<String>,
 }

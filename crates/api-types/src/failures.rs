@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::report::CallNumber;
 use model::{Reason, Step, failure as failure_phrase};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,19 @@ impl From<Incident> for IncidentDetail {
             audiences: BTreeMap::new(),
         }
     }
+}
+
+/// What a failed probe found. The texts are untrusted, and their control characters are escaped.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailureParts {
+    /// What the probe found, which can quote the server. It can be empty.
+    pub finding: String,
+    /// The server's own words. Absent if there are none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub quote: String,
+    /// Which call failed, if the monitor calls the tool several times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<CallNumber>,
 }
 
 /// One failed probe, as an example of one way in which a monitor failed. Text from the target is

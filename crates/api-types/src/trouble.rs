@@ -49,6 +49,7 @@ pub struct FailedProbe {
     pub reason: Reason,
     /// The HTTP status, if it was a redirect or an error.
     pub http_status: Option<u16>,
-    /// What the probe found, which can quote the server. It can be empty.
-    pub finding: String,
+    /// What the probe found.
+    #[serde(flatten)]
+    pub parts: crate::failures::FailureParts,
 }

@@ -22,6 +22,8 @@ pub(crate) fn step(step: Step, phases: &[(Phase, u64)]) -> StepReport {
         failed_phase: None,
         reason: None,
         detail: None,
+        quote: None,
+        call: None,
     }
 }
 

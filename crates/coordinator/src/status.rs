@@ -6,7 +6,6 @@ pub(crate) mod detail;
 pub(crate) mod excuses;
 pub(crate) mod failures;
 pub(crate) mod graces;
-mod legacy;
 pub(crate) mod monitor_rows;
 pub(crate) mod monitor_states;
 pub(crate) mod operations;

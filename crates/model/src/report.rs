@@ -1,6 +1,7 @@
 //! The report of one probe, shared by the command line, the agent and the API.
 
 mod auth;
+mod call_number;
 mod network;
 mod texts;
 
@@ -13,6 +14,8 @@ use crate::contract::ContractReport;
 use crate::{
     CheckId, Era, ListKind, Outcome, Phase, Reason, Revision, Severity, Step, TargetUrl, Transport,
 };
+
+pub use call_number::CallNumber;
 
 pub use network::{
     AddressReport, Alternative, CertificateFault, Difference, DifferenceKind, Edge, EdgeProvider,
@@ -298,6 +301,8 @@ impl StepReport {
     #[must_use]
     pub const fn unsent(step: Step) -> Self {
         Self {
+            quote: None,
+            call: None,
             step,
             tool: None,
             phases_us: BTreeMap::new(),
@@ -379,6 +384,12 @@ pub struct StepReport {
     /// Short description of the response. Untrusted text is escaped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// The server's own words, if its response failed the probe. Untrusted text is escaped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quote: Option<String>,
+    /// Which call this is, if the probe calls the tool several times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub call: Option<CallNumber>,
 }
 
 /// The result of one check.

@@ -168,9 +168,9 @@ fn problem(report: &Report) -> Option<String> {
     let detail = step.and_then(|step| step.detail.as_deref());
     Some(match (detail, step.and_then(|step| step.tool.as_ref())) {
         (Some(detail), Some(tool)) if reason == Reason::ToolError => {
-            let words = detail
-                .split_once("isError: ")
-                .map_or(detail, |(_, words)| words);
+            let words = step
+                .and_then(|step| step.quote.as_deref())
+                .unwrap_or(detail);
             format!("“{words}”, answered the tool {tool}")
         }
         (Some(detail), _) if reason != Reason::AuthRequired => {

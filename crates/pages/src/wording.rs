@@ -1,7 +1,8 @@
 //! Rewords stored text for display. Other releases read that text, so it cannot change at its source.
 
 use api_types::FailedProbe;
-use model::{failure, without_codes, without_error_number};
+use api_types::evidence::EvidenceRecord;
+use model::{Reason, failure, without_error_number};
 
 use crate::format::Text as _;
 
@@ -33,26 +34,33 @@ impl ShownError {
 
     /// Rewords what a failed probe found.
     pub(crate) fn of_probe(probe: &FailedProbe) -> Self {
-        let (step, status, finding) = (probe.step, probe.http_status, probe.finding.as_str());
-        let is_status =
-            |label: &str| status.is_some_and(|status| label.starts_with(&status.to_string()));
-        let (call, finding) = match finding.split_once(": ") {
-            Some((call, rest)) if call.starts_with("call ") => (format!(" ({call})"), rest),
-            _ => (String::new(), finding),
-        };
-        let words = match finding.split_once(": ") {
-            Some((label, words)) if label == "isError" || is_status(label) => words,
-            _ if finding.starts_with("isError") => "",
-            _ => finding,
-        };
-        let phrase = format!("{}{call}", failure(probe.reason, status, Some(step)));
-        Self::new(&phrase, words)
+        let parts = &probe.parts;
+        let phrase = failure(probe.reason, probe.http_status, Some(probe.step));
+        // The phrase already states the status, or that the tool has reported an error.
+        let adds_only_quote = probe.reason == Reason::ToolError
+            || probe.http_status.is_some() && parts.finding.ends_with(&parts.quote);
+        if parts.quote.is_empty() || !adds_only_quote {
+            return Self::new(&phrase, &parts.finding);
+        }
+        match parts.call {
+            Some(call) => Self::new(&format!("{phrase} ({call})"), &parts.quote),
+            None => Self::new(&phrase, &parts.quote),
+        }
     }
 }
 
-/// Returns a probe's summary without codes, for a list that already has the plain phrase.
-pub(crate) fn finding(summary: &str) -> String {
-    without_codes(summary).replacen("isError: ", "", 1)
+/// Returns what a probe found, for a list that already has the plain phrase.
+pub(crate) fn finding(record: &EvidenceRecord) -> Option<String> {
+    let Some(parts) = &record.failure else {
+        return record.detail.clone();
+    };
+    let outcome = record.outcome.as_ref().and_then(|outcome| outcome.known());
+    let is_tool_error = outcome.and_then(model::Outcome::reason) == Some(Reason::ToolError);
+    Some(match parts.call {
+        _ if !is_tool_error || parts.quote.is_empty() => parts.finding.clone(),
+        Some(call) => format!("{call}: {}", parts.quote),
+        None => parts.quote.clone(),
+    })
 }
 
 /// Replaces labels such as `region:eu` with `region eu`.
@@ -108,7 +116,11 @@ mod tests {
                 step: step.parse().unwrap(),
                 reason: reason.parse().unwrap(),
                 http_status,
-                finding: finding.to_owned(),
+                parts: api_types::failures::FailureParts {
+                    finding: finding.to_owned(),
+                    quote: if finding.contains("slots") { raw } else { "" }.to_owned(),
+                    call: None,
+                },
             });
             assert_eq!((&*error.headline, &*error.raw), (headline, raw));
         }

@@ -71,6 +71,6 @@ pub use proxy_hint::ignored_proxy_variable;
 pub use redact::has_credential;
 pub use report::{Readings, Survey};
 pub use results::CallResults;
-pub use summary::{check_naming_clients, summary};
+pub use summary::{check_naming_clients, finding, summary};
 pub use template::{Template, TemplateError};
 pub use widgets::{WidgetCheck, WidgetUris, check_widgets};

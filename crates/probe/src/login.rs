@@ -192,6 +192,7 @@ fn conclude(survey: &mut Survey, job: &Job, call: Option<&Report>, checked: Opti
             step.reason = None;
             step.failed_phase = None;
             step.detail = None;
+            step.quote = None;
         }
         // The 401 was the expected status.
         report
@@ -265,5 +266,7 @@ fn fail(report: &mut Report, failure: LoginFailure, total_us: u64) {
         failed_phase: Some(phase),
         reason: Some(reason),
         detail: Some(failure.detail),
+        quote: None,
+        call: None,
     });
 }

@@ -256,6 +256,7 @@ fn finish(
             let scrubber = Scrubber::new(&secrets).with_values(&sent);
             errors(report).for_each(|text| scrubber.scrub(text));
             survey.response = raw.map(|raw| response::capture(raw, &scrubber));
+            response::add_quote(report, survey.response.as_ref());
             readings.redirect =
                 raw.and_then(|raw| response::redirect(raw, report.url.as_url(), &scrubber));
         }

@@ -46,6 +46,17 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
     captured.bounded()
 }
 
+/// Gives the step that failed the probe the server's words in its response.
+pub(crate) fn add_quote(report: &mut model::Report, response: Option<&Captured>) {
+    let failed = report.failed_step();
+    let position = report.steps.iter().position(|step| Some(step) == failed);
+    if let Some((position, response)) = position.zip(response)
+        && !response.excerpt.is_empty()
+    {
+        report.steps[position].quote = Some(response.excerpt.clone());
+    }
+}
+
 /// Returns the URL in a response's `Location`, without its query's values. `base` is the URL of the request.
 pub(crate) fn redirect(raw: &RawResponse, base: &Url, scrubber: &Scrubber<'_>) -> Option<Url> {
     let location = raw.headers.get(http::header::LOCATION)?.to_str().ok()?;

@@ -88,7 +88,8 @@ pub fn check_naming_clients(report: &Report) -> Option<&CheckReport> {
 }
 
 /// Returns what a failed probe found.
-fn finding(report: &Report, failure: &Failure) -> Option<String> {
+#[must_use]
+pub fn finding(report: &Report, failure: &Failure) -> Option<String> {
     let detail = report.failed_step().and_then(|step| step.detail.as_deref());
     let refused = report.auth.as_ref();
     let refused = refused.filter(|_| failure.step == Step::Authorize);

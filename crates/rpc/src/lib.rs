@@ -23,7 +23,7 @@ pub use failing_part::{attach_failing_part, issuer_host, working_era};
 pub use lifetime::attach_lifetime;
 pub use probe_spec::{decode_probe, encode_probe, unknown_options};
 pub use response::{
-    attach_response, failure_key, finding_of, mask_secrets, response_of, without_response,
+    attach_response, failure_key, failure_parts, mask_secrets, response_of, without_response,
 };
 pub use result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
 pub use upgrade::{decode_stored, upgrade};

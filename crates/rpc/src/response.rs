@@ -28,7 +28,11 @@ pub fn response_of(record: &v1::ProbeOutcome) -> Option<Captured> {
 
 /// Masks the server's secrets in a record, which agents of 0.10.0 do not. [`response_of`] masks the response.
 pub fn mask_secrets(record: &mut v1::ProbeOutcome) {
-    let detail = record.detail.iter_mut().map(|detail| &mut detail.text);
+    let detail = record.detail.iter_mut().flat_map(|detail| {
+        let parts = detail.failure.as_deref_mut().into_iter();
+        let parts = parts.flat_map(|parts| [&mut parts.finding, &mut parts.quote]);
+        parts.chain([&mut detail.text])
+    });
     let finding = record.failing_check.iter_mut().map(|it| &mut it.finding);
     let raw_failure = record
         .host
@@ -75,11 +79,10 @@ pub fn without_response(record: &v1::Record) -> Option<v1::Record> {
     })
 }
 
-/// Returns what a failed probe found, without the step, phase and reason that precede it.
+/// Returns what a failed probe found, as the agent has sent it.
 #[must_use]
-pub fn finding_of(record: &v1::ProbeOutcome) -> &str {
-    let text = record.detail.as_ref().map_or("", |detail| &detail.text);
-    text.splitn(3, ": ").nth(2).unwrap_or_default()
+pub fn failure_parts(record: &v1::ProbeOutcome) -> Option<&v1::FailureParts> {
+    record.detail.as_ref()?.failure.as_deref()
 }
 
 /// Returns a number that is equal for probes that fail in the same way. It does not depend on the
@@ -95,6 +98,9 @@ pub fn failure_key(record: &v1::ProbeOutcome) -> u64 {
     };
     let status = record.detail.as_ref().map_or(0, |it| it.http_status);
     let (reason, step, tool) = (record.reason, i32::from(step), &record.failed_tool);
-    let words = if status == 0 { "" } else { finding_of(record) };
+    let words = match failure_parts(record) {
+        Some(parts) if status != 0 => &parts.finding,
+        Some(_) | None => "",
+    };
     response::fingerprint(&format!("{reason} {step} {status} {tool}"), words)
 }

@@ -3,6 +3,7 @@
 //! The store keeps results for up to a year, and an agent's spool survives its upgrade. Both can
 //! therefore hold results of any release. The spellings here are theirs, and must not change.
 
+use model::response;
 use prost::{DecodeError, Message as _};
 
 use crate::v1;
@@ -51,6 +52,76 @@ pub fn upgrade(record: &mut v1::Record) {
     if probe.reason() == v1::Reason::RateLimited && detail.http_status == 503 {
         probe.set_reason(v1::Reason::Upstream5xx);
         probe.set_reason_class(v1::ReasonClass::Http);
+    }
+    // Up to 0.10.0.
+    let (kind, reason) = (probe.kind(), probe.reason());
+    if let Some(detail) = &mut probe.detail
+        && detail.failure.is_none()
+        && kind == v1::OutcomeKind::Failed
+    {
+        detail.failure = Some(Box::new(failure_parts(detail, reason)));
+    }
+}
+
+/// Splits a text of the form `STEP failed in PHASE: REASON: [call N of M: ]PROBLEM[: QUOTE]`.
+fn failure_parts(detail: &v1::OutcomeDetail, reason: v1::Reason) -> v1::FailureParts {
+    // A part could otherwise start or end within a secret, which would then not be recognised.
+    let mut text = detail.text.clone();
+    model::mask::in_place(&mut text);
+    let finding = text.splitn(3, ": ").nth(2).unwrap_or_default();
+    let finding = without_result(finding, detail.http_status, reason);
+    let call = finding.strip_prefix("call ").and_then(|rest| {
+        let (number, count) = rest.split_once(": ")?.0.split_once(" of ")?;
+        number.parse().ok().zip(count.parse().ok())
+    });
+    let (call_number, call_count) = call.unwrap_or_default();
+
+    let parts: Vec<&str> = finding.split(": ").collect();
+    let code_of = |part: &&str| {
+        part.rsplit(", ")
+            .next()?
+            .strip_prefix("JSON-RPC error ")?
+            .parse()
+            .ok()
+    };
+    let rpc_code = parts.iter().take(3).find_map(code_of);
+    let is_status = |part: &str| {
+        part.split_once(' ')
+            .is_some_and(|(code, _)| code.parse::<u16>().is_ok())
+    };
+    let introduces_quote = |part: &&str| match rpc_code {
+        Some(_) => part.contains("JSON-RPC error "),
+        None => *part == "isError" || is_status(part),
+    };
+    let start = parts.iter().take(3).position(introduces_quote);
+    let quote = start.map(|at| parts[at + 1..].join(": "));
+    v1::FailureParts {
+        finding: finding.to_owned(),
+        quote: response::excerpt(&quote.unwrap_or_default()),
+        rpc_code,
+        call_number,
+        call_count,
+    }
+}
+
+/// Cuts the quoted body off a probe's description if it is a mislabelled or broken result.
+fn without_result(finding: &str, status: u32, reason: v1::Reason) -> &str {
+    let number = finding
+        .split_once(": ")
+        .filter(|it| it.0.starts_with("call "));
+    let rest = number.map_or(finding, |it| it.1);
+    let Some((problem, quote)) = rest.split_once(": ") else {
+        return finding;
+    };
+    // These quote an error or an expectation instead of the body.
+    let is_explained = matches!(
+        reason,
+        v1::Reason::ToolError | v1::Reason::ToolOutputInvalid
+    ) || problem.contains("JSON-RPC error ");
+    if matches!(status, 200..=299) && quote.contains("\"result\"") && !is_explained {
+        &finding[..finding.len() - rest.len() + problem.len()]
+    } else {
+        finding
     }
 }
 
@@ -190,6 +261,78 @@ mod tests {
             outcome_into(&failed(expected), &mut today);
             assert_eq!(stored(reported), today, "{http_status}");
             assert_eq!(outcome_from(&today).unwrap().reason(), Some(expected));
+        }
+    }
+
+    fn parts_of(finding: &str, http_status: u32, reason: v1::Reason) -> v1::FailureParts {
+        let text = format!("tools_call failed in wait: a_reason: {finding}");
+        failure_parts(
+            &v1::OutcomeDetail {
+                text,
+                http_status,
+                ..Default::default()
+            },
+            reason,
+        )
+    }
+
+    #[test]
+    fn finds_the_servers_words_in_the_description_of_an_older_agent() {
+        for (finding, code, words) in [
+            (
+                "500 Internal Server Error, text/plain: db: no slots",
+                None,
+                "db: no slots",
+            ),
+            (
+                "502 Bad Gateway, text/html: <html> <head><title>502 Bad Gateway</title></he…",
+                None,
+                "502 Bad Gateway",
+            ),
+            ("JSON-RPC error -32603: no slots", Some(-32603), "no slots"),
+            (
+                "400 Bad Request, JSON-RPC error -32600: no",
+                Some(-32600),
+                "no",
+            ),
+            ("call 2 of 3: isError: no quota", None, "no quota"),
+            ("503 Service Unavailable", None, ""),
+            ("127.0.0.1:9: Connection refused", None, ""),
+        ] {
+            let quoted = parts_of(finding, 500, v1::Reason::ToolError);
+            assert_eq!(
+                (quoted.rpc_code, &*quoted.quote),
+                (code, words),
+                "{finding}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_quoted_result_is_dropped_and_an_error_is_not() {
+        let (mislabelled, invalid) = (v1::Reason::McpWrongContentType, v1::Reason::McpJsonInvalid);
+        for (status, reason, problem, is_dropped) in [
+            (200, mislabelled, "200 OK, text/plain", true),
+            (200, mislabelled, "call 2 of 3: 200 OK, text/plain", true),
+            (200, invalid, "the body is not valid JSON (20 bytes)", true),
+            (
+                500,
+                v1::Reason::Server5xx,
+                "500 Internal Server Error",
+                false,
+            ),
+            (200, v1::Reason::ToolError, "isError", false),
+        ] {
+            let finding = format!(r#"{problem}: {{"id": 1, "result": {{"pay": 7"#);
+            let kept = parts_of(&finding, status, reason);
+            assert_eq!(kept.finding, if is_dropped { problem } else { &finding });
+            assert_eq!(kept.quote.is_empty(), is_dropped, "{kept:?}");
+            let call = if problem.starts_with("call ") {
+                (2, 3)
+            } else {
+                (0, 0)
+            };
+            assert_eq!((kept.call_number, kept.call_count), call);
         }
     }
 }

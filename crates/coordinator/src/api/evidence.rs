@@ -190,6 +190,7 @@ fn base_record(batch: &Kept, at: u64, slot: u64) -> EvidenceRecord {
         phases: Vec::new(),
         detail: None,
         trace_id: None,
+        failure: None,
     }
 }
 
@@ -205,6 +206,7 @@ pub(crate) fn probe_record(
     let millis = |us: u64| us as f64 / 1000.0;
     // A record that violates the protocol is not counted anywhere, so it is omitted here too.
     let outcome = convert::outcome_from(&probe).ok()?;
+    let failure = crate::status::failures::shown_parts(&probe, 512);
     let detail = probe.detail.unwrap_or_default();
     let phases = detail.steps.iter().filter_map(|timing| {
         Some(PhaseTiming {
@@ -221,6 +223,7 @@ pub(crate) fn probe_record(
         total_ms: Some(millis(probe.total_us)),
         phases: phases.collect(),
         detail: (!detail.text.is_empty()).then(|| model::text::line(&detail.text, 512)),
+        failure,
         ..base_record(batch, at, probe.slot)
     })
 }

@@ -127,7 +127,14 @@ fn raw_failure(probe: &v1::ProbeOutcome) -> Option<Failure> {
 
 fn replace(probe: &mut v1::ProbeOutcome, outcome: &Outcome, text: String) {
     convert::outcome_into(outcome, probe);
-    probe.detail.get_or_insert_default().text = text;
+    let finding = probe.host.as_ref().map(|host| host.local_finding.clone());
+    let parts = v1::FailureParts {
+        finding: finding.unwrap_or_default(),
+        ..Default::default()
+    };
+    let detail = probe.detail.get_or_insert_default();
+    detail.text = text;
+    detail.failure = matches!(outcome, Outcome::Failed(_)).then(|| Box::new(parts));
 }
 
 const fn describe(excuse: Excuse) -> &'static str {

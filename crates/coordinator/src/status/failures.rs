@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 
 use api_types::Time;
-use api_types::failures::IncidentFailure;
-use model::{Outcome, Reason, TraceId, text};
-use rpc::{failure_key, finding_of, response_of, v1};
+use api_types::failures::{FailureParts, IncidentFailure};
+use model::report::CallNumber;
+use model::response::Captured;
+use model::{Outcome, TraceId, text};
+use rpc::{failure_key, failure_parts, response_of, v1};
 use serde::{Deserialize, Serialize};
 use verdict::{Ms, ProbeResult};
 
-use super::legacy::quoted_response;
 use super::monitor_states::RecordContext;
 
 /// Maximum number of distinct failures of a monitor.
@@ -58,11 +59,15 @@ impl Example {
         if failure.tool.is_some() {
             failure.method = failed.step.method_for_item().map(str::to_owned);
         }
-        let finding = without_result(finding_of(record), failure.http_status, failed.reason);
-        failure.detail = text::line(finding, 256);
+        let parts = shown_parts(record, 256).unwrap_or_default();
+        failure.detail = parts.finding;
         let uploaded = response_of(record);
         let has_response = uploaded.is_some();
-        let captured = uploaded.unwrap_or_else(|| quoted_response(&failure.detail));
+        let captured = uploaded.unwrap_or_else(|| Captured {
+            rpc_code: failure_parts(record).and_then(|parts| parts.rpc_code),
+            excerpt: parts.quote,
+            ..Captured::default()
+        });
         let edge_id = record
             .answerer
             .as_ref()
@@ -87,23 +92,15 @@ impl Example {
     }
 }
 
-/// Cuts the quoted body off a probe's description if it is a mislabelled or broken result.
-fn without_result(finding: &str, status: Option<u16>, reason: Reason) -> &str {
-    let number = finding
-        .split_once(": ")
-        .filter(|it| it.0.starts_with("call "));
-    let rest = number.map_or(finding, |it| it.1);
-    let Some((problem, quote)) = rest.split_once(": ") else {
-        return finding;
-    };
-    // These quote an error or an expectation instead of the body.
-    let is_explained = matches!(reason, Reason::ToolError | Reason::ToolOutputInvalid)
-        || problem.contains("JSON-RPC error ");
-    if matches!(status, Some(200..=299)) && quote.contains("\"result\"") && !is_explained {
-        &finding[..finding.len() - rest.len() + problem.len()]
-    } else {
-        finding
-    }
+/// Returns what a failed probe found, escaped, with a finding of at most `max_chars`.
+pub(crate) fn shown_parts(record: &v1::ProbeOutcome, max_chars: usize) -> Option<FailureParts> {
+    let parts = failure_parts(record)?;
+    let (number, count) = (parts.call_number, parts.call_count);
+    Some(FailureParts {
+        finding: text::line(&parts.finding, max_chars),
+        quote: text::line(&parts.quote, 200),
+        call: (count > 1).then_some(CallNumber { number, count }),
+    })
 }
 
 /// The latest example of each of a monitor's most recent kinds of failure.
@@ -147,7 +144,7 @@ impl Examples {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use model::Step;
+    use model::{Reason, Step};
 
     use super::*;
 
@@ -177,58 +174,5 @@ pub(crate) mod tests {
         assert!(list.iter().map(|it| it.key).eq([4, 3, 1]));
         assert_eq!(list[2].failure.body, "no slots");
         assert!(list[2].seen.keys().eq(["eu", "us"]));
-    }
-
-    #[test]
-    fn finds_the_servers_words_in_the_description_of_an_older_agent() {
-        for (finding, code, words) in [
-            (
-                "500 Internal Server Error, text/plain: db: no slots",
-                None,
-                "db: no slots",
-            ),
-            (
-                "502 Bad Gateway, text/html: <html> <head><title>502 Bad Gateway</title></he…",
-                None,
-                "502 Bad Gateway",
-            ),
-            ("JSON-RPC error -32603: no slots", Some(-32603), "no slots"),
-            (
-                "400 Bad Request, JSON-RPC error -32600: no",
-                Some(-32600),
-                "no",
-            ),
-            ("call 2: isError: no quota", None, "no quota"),
-            ("503 Service Unavailable", None, ""),
-            ("127.0.0.1:9: Connection refused", None, ""),
-        ] {
-            let quoted = quoted_response(finding);
-            assert_eq!(
-                (quoted.rpc_code, &*quoted.excerpt),
-                (code, words),
-                "{finding}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_quoted_result_is_dropped_and_an_error_is_not() {
-        let (mislabelled, invalid) = (Reason::McpWrongContentType, Reason::McpJsonInvalid);
-        for (status, reason, problem, is_dropped) in [
-            (200, mislabelled, "200 OK, text/plain", true),
-            (200, mislabelled, "call 2 of 3: 200 OK, text/plain", true),
-            (200, invalid, "the body is not valid JSON (20 bytes)", true),
-            (500, Reason::Server5xx, "500 Internal Server Error", false),
-            (200, Reason::ToolError, "isError", false),
-        ] {
-            let finding = format!(r#"{problem}: {{"id": 1, "result": {{"pay": 7"#);
-            let kept = without_result(&finding, Some(status), reason);
-            assert_eq!(kept, if is_dropped { problem } else { &finding });
-            assert_eq!(
-                quoted_response(kept).excerpt.is_empty(),
-                is_dropped,
-                "{kept}"
-            );
-        }
     }
 }

@@ -20,6 +20,9 @@ pub(crate) struct ProbeFacts {
     /// The status of the failing response, if it is a redirect or an error.
     pub(super) http_status: Option<u16>,
     pub(super) failing_check: Option<FailingCheck>,
+    /// A replica of 0.10.0 does not send this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) failure: Option<api_types::failures::FailureParts>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) failed_address: Option<IpAddr>,
     /// Why a failed connection could not leave the agent's host.
@@ -71,6 +74,7 @@ impl ProbeFacts {
         let facts = Self {
             http_status: status.filter(|status| (300..600).contains(status)),
             failing_check: FailingCheck::of(record),
+            failure: super::failures::shown_parts(record, 200),
             failed_address: failed_address(record),
             local_finding: local_finding(record),
             address_change: address_change(record),

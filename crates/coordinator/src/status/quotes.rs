@@ -7,9 +7,8 @@
 use http::StatusCode;
 use model::response::Captured;
 use model::{CheckId, Class, Outcome, Reason, Report};
-use rpc::{attach_response, convert, finding_of, omit_quotes, response_of, v1};
+use rpc::{attach_response, convert, failure_parts, omit_quotes, v1};
 
-use super::legacy::quoted_response;
 use super::monitor_states::MonitorStates;
 
 /// Takes the place of a check's finding.
@@ -58,13 +57,10 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
         return;
     }
 
-    // The response is only in the description if the agent has sent the response before.
-    let response = response_of(record).unwrap_or_else(|| quoted_response(finding_of(record)));
-
     let check = record.failing_check.as_ref();
     let codes = Codes {
         status,
-        rpc_code: response.rpc_code,
+        rpc_code: failure_parts(record).and_then(|parts| parts.rpc_code),
         check: check.and_then(|check| check.id.parse().ok()),
     };
     if let Some(detail) = &mut record.detail {
@@ -73,6 +69,13 @@ fn omit_from_record(record: &mut v1::ProbeOutcome) {
             .and_then(|outcome| describe(outcome, codes))
             .unwrap_or_default();
         detail.response_json.clear();
+        if let Some(parts) = &mut detail.failure {
+            let reason = outcome.as_ref().and_then(Outcome::reason);
+            parts.finding = reason
+                .map(|reason| codes.finding(reason))
+                .unwrap_or_default();
+            parts.quote.clear();
+        }
     }
     if let Some(Outcome::Failed(_)) = outcome {
         replace_response(record, codes.rpc_code);
@@ -122,6 +125,7 @@ pub(crate) fn omit_from_report(report: &mut Report) {
     };
     for step in &mut report.steps {
         screen(&mut step.detail, step.reason, step.http_status);
+        step.quote = None;
     }
     if let Some(health) = &mut report.health {
         screen(&mut health.detail, health.reason, health.http_status);
@@ -170,6 +174,25 @@ struct Codes {
     check: Option<CheckId>,
 }
 
+impl Codes {
+    fn finding(self, reason: Reason) -> String {
+        let mut parts = Vec::new();
+        if let Some(status) = self.status.filter(|status| !status.is_success()) {
+            let phrase = status.canonical_reason().unwrap_or_default();
+            parts.push(
+                format!("{} {phrase}", status.as_u16())
+                    .trim_end()
+                    .to_owned(),
+            );
+        }
+        parts.extend(self.rpc_code.map(|code| format!("JSON-RPC error {code}")));
+        if reason == Reason::CheckViolated {
+            parts.extend(self.check.map(|id| id.to_string()));
+        }
+        parts.join(", ")
+    }
+}
+
 /// Describes a failed or degraded probe in the form of the probe's own summary.
 fn describe(outcome: &Outcome, codes: Codes) -> Option<String> {
     match outcome {
@@ -179,28 +202,15 @@ fn describe(outcome: &Outcome, codes: Codes) -> Option<String> {
             Some(format!("degraded: {}", ids.join(", ")))
         }
         Outcome::Failed(failure) => {
-            let mut parts = Vec::new();
-            if let Some(status) = codes.status.filter(|status| !status.is_success()) {
-                let phrase = status.canonical_reason().unwrap_or_default();
-                parts.push(
-                    format!("{} {phrase}", status.as_u16())
-                        .trim_end()
-                        .to_owned(),
-                );
-            }
-            parts.extend(codes.rpc_code.map(|code| format!("JSON-RPC error {code}")));
-            if failure.reason == Reason::CheckViolated {
-                parts.extend(codes.check.map(|id| id.to_string()));
-            }
-
             let start = format!(
                 "{} failed in {}: {}",
                 failure.step, failure.phase, failure.reason
             );
-            if parts.is_empty() {
+            let finding = codes.finding(failure.reason);
+            if finding.is_empty() {
                 return Some(start);
             }
-            Some(format!("{start}: {}", parts.join(", ")))
+            Some(format!("{start}: {finding}"))
         }
     }
 }
@@ -237,6 +247,14 @@ mod tests {
             ..Captured::default()
         };
         attach_response(&mut record, response);
+        let parts = record
+            .detail
+            .as_mut()
+            .unwrap()
+            .failure
+            .get_or_insert_default();
+        parts.finding = ERROR.to_owned();
+        parts.quote = ERROR.to_owned();
         record.failing_check.get_or_insert_default().finding = ERROR.to_owned();
         let host = record.host.get_or_insert_default();
         host.raw_failure.get_or_insert_default().text = ERROR.to_owned();
@@ -247,7 +265,7 @@ mod tests {
         }];
 
         rpc::mask_secrets(&mut record);
-        let response = response_of(&record).unwrap();
+        let response = rpc::response_of(&record).unwrap();
         assert_eq!(response.body, "no postgres://app:[redacted]");
         record.detail.as_mut().unwrap().response_json.clear();
         let kept = format!("{record:?} {response:?}");
@@ -273,7 +291,15 @@ mod tests {
                 reason,
             });
             let start = format!("ping failed in wait: {reason}");
-            let mut record = record(&outcome, status, &format!("{start}{finding}"));
+            let sent = record(&outcome, status, &format!("{start}{finding}"));
+            let mut sent = v1::Record {
+                kind: Some(v1::record::Kind::Outcome(sent)),
+                ..Default::default()
+            };
+            rpc::upgrade(&mut sent);
+            let Some(v1::record::Kind::Outcome(mut record)) = sent.kind else {
+                unreachable!()
+            };
 
             // A replay screens a stored record again.
             for _ in 0..2 {
@@ -282,6 +308,8 @@ mod tests {
                     record.detail.as_ref().unwrap().text,
                     format!("{start}{kept}")
                 );
+                let finding = &failure_parts(&record).unwrap().finding;
+                assert_eq!(finding, kept.trim_start_matches(": "));
                 assert!(!format!("{record:?}").contains("salary"));
             }
         }

@@ -30,11 +30,10 @@ impl Reader {
             ));
         }
         if reply.is_html {
-            let detail = format!(
-                "{}, but the body is an HTML page: {}",
-                reply.head.status,
-                self.excerpt()
-            );
+            let detail = self.quoting(format!(
+                "{}, but the body is an HTML page",
+                reply.head.status
+            ));
             return Err(Fault::new(Reason::NotMcp, CheckId::HttpHtml, detail));
         }
         findings.pass(CheckId::HttpHtml);
@@ -46,7 +45,7 @@ impl Reader {
             } else {
                 media
             };
-            let detail = format!("{}, {shown}: {}", reply.head.status, self.excerpt());
+            let detail = self.quoting(format!("{}, {shown}", reply.head.status));
             return Err(Fault::new(
                 Reason::McpWrongContentType,
                 CheckId::HttpContentType,
@@ -89,27 +88,32 @@ impl Reader {
         ))
     }
 
+    /// Appends the start of the body to a problem, unless the body is a mislabelled or broken result.
+    /// A result can be private, and alerts repeat this text.
+    fn quoting(&self, problem: String) -> String {
+        match self.excerpt() {
+            excerpt if excerpt.contains("\"result\"") => problem,
+            excerpt => format!("{problem}: {excerpt}"),
+        }
+    }
+
     fn parse_fault(&self, invalid: ParseError) -> Fault {
-        let excerpt = self.excerpt();
         let (reason, detail) = match invalid {
             ParseError::TooLarge => return SizeLimit::Values.fault(),
             ParseError::Json => {
-                let detail = format!(
-                    "the body is not valid JSON ({} bytes): {excerpt}",
-                    self.received
-                );
+                let detail = format!("the body is not valid JSON ({} bytes)", self.received);
                 (Reason::McpJsonInvalid, detail)
             }
             ParseError::NotJsonRpc(problem) => {
-                let detail = format!("the body is JSON but not JSON-RPC ({problem}): {excerpt}");
+                let detail = format!("the body is JSON but not JSON-RPC ({problem})");
                 (Reason::NotMcp, detail)
             }
             ParseError::Envelope(problem) => {
-                let detail = format!("invalid JSON-RPC response ({problem}): {excerpt}");
+                let detail = format!("invalid JSON-RPC response ({problem})");
                 (Reason::McpRpcInvalid, detail)
             }
         };
-        Fault::new(reason, CheckId::RpcEnvelope, detail)
+        Fault::new(reason, CheckId::RpcEnvelope, self.quoting(detail))
     }
 
     pub(super) fn stream_chunk(

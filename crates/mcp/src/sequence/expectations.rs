@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use model::report::CallNumber;
 use model::{
     CheckId, Checked, Era, Reason, Severity, Step, check_result, has_assertion, json_schema,
 };
@@ -138,25 +139,24 @@ impl Sequence {
     /// Prefixes the latest call's detail with "call N of M" if the plan calls that tool more than
     /// once.
     pub(super) fn with_call_number(&self, detail: String) -> String {
-        let calls = &self.plan.calls;
-        let Some((at, call)) = self
-            .called
-            .last()
-            .and_then(|at| Some((*at, calls.get(*at)?)))
-        else {
-            return detail;
-        };
-        let same_tool = || {
-            calls
-                .iter()
-                .enumerate()
-                .filter(|(_, other)| other.name == call.name)
-        };
-        let number = same_tool().filter(|(n, _)| *n <= at).count();
-        match same_tool().count() {
-            0 | 1 => detail,
-            all => format!("call {number} of {all}: {detail}"),
+        match self.call_number() {
+            Some(call) => format!("{call}: {detail}"),
+            None => detail,
         }
+    }
+
+    /// Returns the number of the latest call, if the plan calls that tool more than once.
+    pub(super) fn call_number(&self) -> Option<CallNumber> {
+        let (calls, latest) = (&self.plan.calls, *self.called.last()?);
+        let name = &calls.get(latest)?.name;
+        let count = |calls: &[crate::ToolCall]| {
+            u32::try_from(calls.iter().filter(|call| call.name == *name).count()).ok()
+        };
+        let call = CallNumber {
+            number: count(&calls[..=latest])?,
+            count: count(calls)?,
+        };
+        (call.count > 1).then_some(call)
     }
 
     /// Checks the expectations that can only be evaluated when the probe has finished.

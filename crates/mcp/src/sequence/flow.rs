@@ -157,6 +157,9 @@ impl Sequence {
                 None => Command::Release(running.exchange),
             });
         }
+        let call = (running.step == Step::ToolsCall)
+            .then(|| self.call_number())
+            .flatten();
         let detail = match (&running.tool, self.next_read(running.step)) {
             (Some(name), Some(read)) => detail.map(|it| format!("{it} ({} {name})", read.method())),
             (Some(_), None) => detail.map(|detail| self.with_call_number(detail)),
@@ -179,6 +182,8 @@ impl Sequence {
             failed_phase,
             reason: failed,
             detail: detail.map(|detail| model::text::line(&detail, MAX_DETAIL_CHARS)),
+            quote: None,
+            call,
         });
     }
 

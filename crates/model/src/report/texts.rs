@@ -5,7 +5,8 @@ use super::Report;
 impl Report {
     /// Returns every text that can quote the server, except for the names by which it identifies itself.
     pub fn quotes_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        let steps = self.steps.iter_mut().filter_map(|it| it.detail.as_mut());
+        let steps = self.steps.iter_mut();
+        let steps = steps.flat_map(|step| step.detail.iter_mut().chain(&mut step.quote));
         let checks = self.checks.iter_mut().filter_map(|it| it.detail.as_mut());
         let auth = self.auth.iter_mut().flat_map(|auth| {
             let exchanges = auth.exchanges.iter_mut();

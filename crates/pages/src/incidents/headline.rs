@@ -4,17 +4,14 @@ use std::collections::BTreeSet;
 
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, WitnessState};
-use api_types::member_facts::MemberFacts;
 use api_types::{Time, course, recovered_at};
+use assessment::Selection;
 
 use super::IncidentPage;
 use crate::wording::ShownError;
 
 pub(super) fn error(failure: &IncidentFailure) -> ShownError {
-    ShownError::new(
-        &failure.headline(),
-        failure.words().trim_start_matches("isError: "),
-    )
+    ShownError::new(&failure.headline(), failure.words())
 }
 
 /// Returns the failures, without those that only repeat an earlier one at another step.
@@ -75,7 +72,8 @@ impl IncidentPage<'_> {
 impl IncidentPage<'_> {
     /// Returns whether the problem is a rollout that has missed some regions.
     pub(super) fn is_about_rollout(&self) -> bool {
-        MemberFacts::of_lead(self.incident, self.facts)
+        Selection::all(self.incident)
+            .lead_facts(self.facts)
             .is_some_and(|(_, facts)| facts.rollout.is_some())
     }
 
@@ -92,7 +90,7 @@ impl IncidentPage<'_> {
     /// Returns the lines about earlier episodes, and about a correction by late results.
     pub(super) fn course(&self) -> Vec<(&'static str, String)> {
         let clock = |time: Time| time.0.strftime("%F %T UTC").to_string();
-        let lead = MemberFacts::of_lead(self.incident, self.facts);
+        let lead = Selection::all(self.incident).lead_facts(self.facts);
         course(self.incident, lead, clock)
     }
 }

@@ -309,9 +309,8 @@ impl World {
             server: (self.server)(index, self.now),
             ..ProbeResult::default()
         };
-        let arrives = self.now + took + 50;
-        self.events
-            .push((arrives, index, Event::Outcome(Box::new(seen))));
+        let (arrives, event) = (self.now + took + 50, Event::Outcome(Box::new(seen)));
+        self.events.push((arrives, index, event));
         if is_failure {
             let delay = if behavior == Behavior::Offline {
                 2500

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::FailedProbe;
 use api_types::member_facts::AddressChange;
 use model::verdict::Verdict;
-use model::{CheckId, Outcome, without_codes};
+use model::{CheckId, Outcome};
 
 use super::MonitorDetail;
 use crate::status::monitor_states::FailingPart;
@@ -105,7 +105,7 @@ impl MonitorDetail {
                 step: failure.step,
                 reason: failure.reason,
                 http_status: probe.facts.http_status,
-                finding: without_codes(probe.detail.as_deref()?).to_owned(),
+                parts: probe.facts.failure.clone()?,
             };
             Some((agent.clone(), failed.into()))
         });
