@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::incidents::{IncidentKind, IncidentSeverity};
+use assessment::Number;
 use incident::{Condition, Details, Group, MINUTE, Ms, Signal, Subject};
 use model::verdict::Fault;
 use notify::Alarm;
@@ -96,7 +97,26 @@ pub fn warning(
             reason: Some(reason.to_owned()),
             ..Details::default()
         },
+        plural: None,
     }
+}
+
+/// Like [`warning`], for a problem that several monitors can have. `headline` writes it for one or for many.
+pub(crate) fn shared_warning(
+    reason: &str,
+    headline: impl Fn(Number) -> String,
+    summary: impl Into<String>,
+    since: Ms,
+) -> Condition {
+    Condition {
+        plural: Some(headline(Number::Plural)),
+        ..warning(reason, headline(Number::Singular), summary, since)
+    }
+}
+
+/// Returns the headline `has WHAT` or `have WHAT`.
+pub(crate) fn having(what: &str) -> impl Fn(Number) -> String {
+    move |number| format!("{} {what}", number.pick("has", "have"))
 }
 
 impl Findings {
@@ -156,8 +176,11 @@ impl Findings {
         let mut alerts = all.firing;
         alerts.sort_by_key(|alert| alert.alert.critical);
         for alert in alerts {
-            let headline = format!("is burning the error budget of SLO {}", alert.slo);
-            let mut condition = warning("burn_rate", headline, alert.summary, now);
+            let headline = |number: Number| {
+                let verb = number.pick("is", "are");
+                format!("{verb} burning the error budget of SLO {}", alert.slo)
+            };
+            let mut condition = shared_warning("burn_rate", headline, alert.summary, now);
             condition.group = Group::Lasting(alert.slo);
             if alert.alert.critical {
                 condition.severity = IncidentSeverity::Critical;

@@ -142,10 +142,7 @@ impl Tracker {
     /// Replaces the state of a monitor that is deleted or paused, and the problem of one in maintenance.
     fn apply_silence<E>(&self, facts: &impl Facts<E>, detection: Detection) -> Detection {
         let seen = &detection.update.observation;
-        let monitor = seen
-            .subject
-            .monitor()
-            .filter(|_| !self.is_former_subject(&seen.subject));
+        let monitor = seen.subject.monitor();
         match monitor.and_then(|name| silence(facts, name)) {
             Some(Signal::Muted) if seen.condition().is_none() => detection,
             Some(signal) => Detection::new(&self.engine, seen.subject.clone(), signal, facts.now()),

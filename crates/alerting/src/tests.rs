@@ -166,10 +166,14 @@ fn a_mesh_without_agents_pages_each_team_and_its_owner_once() {
 }
 
 #[test]
-fn an_earlier_releases_incident_about_all_agents_ends_when_one_returns() {
+fn an_incident_about_all_agents_without_owners_ends_only_when_one_returns() {
     let mut tracker = Tracker::default();
     let signal = Signal::Failing(warning("no_agents", String::new(), String::new(), START));
-    let seen = Observation::new(Subject::new(IncidentKind::Mesh, "agents"), signal, START);
+    let seen = Observation::new(
+        Subject::new(IncidentKind::Mesh, "all agents"),
+        signal,
+        START,
+    );
     tracker.engine.handle(seen.into(), START);
     scan(&mut tracker, &["docs"], &[false], START);
     assert_eq!(tracker.engine.record(1).unwrap().header.resolved_at, None);

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::agents::{COORDINATOR_CUT, COORDINATOR_CUT_TITLE};
 use crate::facts::Facts;
-use crate::findings::{Findings, warning};
+use crate::findings::Findings;
+use crate::findings::{having, shared_warning};
 use crate::tracker::Tracker;
 
 /// How long a gap must last to page. Noticing the gap takes about another minute.
@@ -26,9 +27,8 @@ const MAX_HEAD_START: Ms = 3 * MINUTE;
 /// The total time for which a gap waits for agents that have returned. After a stall, an agent needs
 /// 45 s to regain its vote, and then a probe.
 const RETURN_WAIT: Ms = 90_000;
-/// The subject under which releases up to 0.4.0 stored a mesh without agents. It is also a valid
-/// name for a monitor.
-const FORMER_SUBJECT: &str = "agents";
+/// The part of the mesh that has a problem when no agent works.
+const ALL_AGENTS: &str = "all agents";
 
 /// What is known about the evidence of a monitor that is not paused.
 #[derive(Debug, Clone)]
@@ -85,10 +85,10 @@ impl Obstacle {
         let fix = upgrade.as_deref().or(fix);
         let fix = gap.is_coordinator_cut.then_some(COORDINATOR_CUT).or(fix);
         let fix = fix.map(|it| format!(". {it}")).unwrap_or_default();
-        let headline = if self == Self::MeshDown && gap.is_coordinator_cut {
-            "has no live agent: none reaches the coordinator".to_owned()
+        let lack = if self == Self::MeshDown && gap.is_coordinator_cut {
+            "no live agent: none reaches the coordinator".to_owned()
         } else {
-            format!("has {lack}, so Parallax cannot see the server")
+            format!("{lack}, so Parallax cannot see the server")
         };
         let risk = if gap.head_start > 0 {
             "The last probes failed, so the server is probably down"
@@ -98,7 +98,7 @@ impl Obstacle {
         let mut condition = Condition {
             severity: IncidentSeverity::Critical,
             group: Group::Lasting("unwatched".to_owned()),
-            ..warning(reason, headline, format!("{risk}{fix}"), gap.since)
+            ..shared_warning(reason, having(&lack), format!("{risk}{fix}"), gap.since)
         };
         condition.details.scope = (self == Self::MeshDown).then(|| WHOLE_MESH.to_owned());
         condition
@@ -107,32 +107,33 @@ impl Obstacle {
 
 /// Returns the problem of a monitor whose agents have lost their route, which can be an outage.
 fn lost_route_condition(gap: &Gap) -> Condition {
-    let mut condition = Obstacle::UnusableResults.condition(gap, None);
-    let details = &mut condition.details;
-    "has no usable evidence: the route to the server is gone".clone_into(&mut details.headline);
-    "Either the server took its route with it, as a container does, or the agents lost their VPN"
-        .clone_into(&mut details.summary);
-    condition
+    let headline = having("no usable evidence: the route to the server is gone");
+    let summary = "Either the server took its route with it, as a container does, or the agents lost their VPN";
+    Condition {
+        severity: IncidentSeverity::Critical,
+        group: Group::Lasting("unwatched".to_owned()),
+        ..shared_warning("no_usable_evidence", headline, summary, gap.since)
+    }
 }
 
 /// Returns the problem of a monitor that cannot have lost sight of a server, because it never had it.
 fn loopback_condition(gap: &Gap) -> Condition {
-    let headline = "has an address that means each agent's own host, so no agent probes it";
+    let headline = having("an address that means each agent's own host, so no agent probes it");
     let summary =
         "Its server is not watched. Give it a URL that the agents can reach, or delete it";
     Condition {
         group: Group::Lasting("loopback".to_owned()),
-        ..warning("no_usable_evidence", headline, summary, gap.since)
+        ..shared_warning("no_usable_evidence", headline, summary, gap.since)
     }
 }
 
 /// Returns the problem of a monitor that a limit of the probe has kept from ever working.
 fn unsupported_condition(gap: &Gap) -> Condition {
-    let headline = "has never been probed in full, because of a limit of the probe";
+    let headline = having("never been probed in full, because of a limit of the probe");
     let summary = "The server may work for other clients, but an outage would not be detected";
     Condition {
         group: Group::Lasting("unsupported".to_owned()),
-        ..warning("no_usable_evidence", headline, summary, gap.since)
+        ..shared_warning("no_usable_evidence", headline, summary, gap.since)
     }
 }
 
@@ -146,6 +147,7 @@ fn mesh_condition(gap: &Gap) -> Condition {
 
     let mut condition = Obstacle::MeshDown.condition(gap, None);
     title.clone_into(&mut condition.details.headline);
+    condition.plural = None;
     condition.group = Group::Alone;
     condition
 }
@@ -216,17 +218,6 @@ impl Tracker {
         blind.map(|(name, _)| name.as_str().into()).collect()
     }
 
-    /// Returns whether a subject is that of an earlier release's incident about all agents.
-    pub(crate) fn is_former_subject(&self, subject: &Subject) -> bool {
-        subject.kind == IncidentKind::Mesh && subject.name == FORMER_SUBJECT && {
-            let mut members = self
-                .engine
-                .records()
-                .filter_map(|it| it.members.get(FORMER_SUBJECT));
-            members.any(|it| it.monitor.is_none())
-        }
-    }
-
     /// Turns the sights of a scan into signals.
     pub(crate) fn find_gaps<E>(
         &mut self,
@@ -289,12 +280,14 @@ impl Tracker {
             self.agent_faults.cover_silence(now);
         }
         // The mesh's owners get this incident in place of one for each team.
-        if !mesh_owners(&self.resources).is_empty() {
-            findings.add_mesh("all agents", mesh);
-        }
-        let former = Subject::new(IncidentKind::Mesh, FORMER_SUBJECT);
-        if self.is_former_subject(&former) {
-            findings.signals.entry(former).or_insert(Signal::Unknown);
+        let has_owners = !mesh_owners(&self.resources).is_empty();
+        let is_open = self
+            .engine
+            .has_subject(&Subject::new(IncidentKind::Mesh, ALL_AGENTS));
+        if has_owners {
+            findings.add_mesh(ALL_AGENTS, mesh);
+        } else if is_open {
+            findings.add_mesh(ALL_AGENTS, Signal::Unknown);
         }
     }
 

@@ -2,8 +2,17 @@
 
 use crate::Time;
 use crate::incidents::{Incident, IncidentMember, IncidentSeverity, MemberState, TimelineEvent};
-use crate::legacy::has_edit_note;
 use crate::member_facts::FactsByMonitor;
+
+/// Ends the `summary` of a member whose failure ended with an edit. Clients and replicas of 0.10.0 read
+/// it, so this text must not change.
+pub const EDIT_NOTE: &str = ". The monitor was then edited";
+
+/// Returns whether the summary of a member without facts reports that its failure ended with an edit.
+#[must_use]
+pub fn has_edit_note(summary: &str) -> bool {
+    summary.ends_with(EDIT_NOTE)
+}
 
 /// Returns the highest severity that an incident has had. Its own field has only the last.
 #[must_use]
@@ -29,7 +38,7 @@ pub fn is_ended_by_edit(member: &IncidentMember, facts: &FactsByMonitor) -> bool
             .map_or_else(|| has_edit_note(&member.summary), |own| own.ended_by_edit)
 }
 
-/// Like [`has_ended_without_recovery`], where a released type holds the incident without its facts.
+/// Like [`has_ended_without_recovery`], for an incident in a list, which has no facts.
 #[must_use]
 pub fn is_closed_without_recovery(incident: &Incident) -> bool {
     has_ended_without_recovery(incident, &FactsByMonitor::new())

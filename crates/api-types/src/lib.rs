@@ -51,7 +51,6 @@ mod host_fault;
 pub mod incidents;
 mod installer;
 pub mod keys;
-mod legacy;
 mod lenient;
 mod local_time;
 pub mod maintenance;
@@ -95,8 +94,8 @@ pub use aliases::AliasKind;
 pub use changes::{Change, ChangeList};
 pub use check_ids::without_check_ids;
 pub use closure::{
-    ended_at, has_ended_without_recovery, highest_severity, is_closed_without_recovery,
-    is_ended_by_edit, recovered_at,
+    EDIT_NOTE, ended_at, has_edit_note, has_ended_without_recovery, highest_severity,
+    is_closed_without_recovery, is_ended_by_edit, recovered_at,
 };
 pub use corrections::{DeclaredCorrection, DeclaredCorrections, DeclaredState, NewCorrection};
 pub use course::course;
@@ -107,7 +106,6 @@ pub use dependents::Dependents;
 pub use gate_findings::{GateBaseline, GateFindings, GateLatency, GateVersion};
 pub use host_fault::HostFault;
 pub use installer::{AgentNetwork, Installer, PEER_HINT};
-pub use legacy::{EDIT_NOTE, facts_in, has_edit_note, weakness_cause_in};
 pub use lenient::Lenient;
 pub use local_time::{local_end, local_time, time_zone};
 pub use names::{numbered, short_name};

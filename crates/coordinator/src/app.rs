@@ -13,6 +13,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod listeners;
 mod loading;
 pub(crate) mod local_agent;
+mod migration;
 mod next_steps;
 pub(crate) mod replica;
 mod shared_port;

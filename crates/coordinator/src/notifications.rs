@@ -271,5 +271,12 @@ impl Notifier {
 /// Makes one attempt. Signatures and expiry times need the wall clock.
 async fn send(sender: &Sender, dispatch: &Dispatch) -> Attempt {
     let wall = unix_ms(telemetry::clock::wall());
-    sender.dispatch(dispatch, wall).await
+    sender
+        .send(
+            &dispatch.channel.spec,
+            &dispatch.notification,
+            &dispatch.state,
+            wall,
+        )
+        .await
 }

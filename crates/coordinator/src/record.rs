@@ -150,7 +150,7 @@ impl Record {
         let mut rows = Entries::new(&self.sources.store, HEADS.collection(), "");
         while let Some((name, bytes)) = rows.next().await? {
             if !summaries.has(&name)
-                && let Some(head) = HEADS.decode(&name, &bytes)?
+                && let Some(head) = HEADS.decode(&name, &bytes)
                 && head
                     .name
                     .deletion

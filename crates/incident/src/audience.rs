@@ -4,7 +4,6 @@
 //! restricted to some monitors, it is only that author's own members.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 
 use api_types::incidents::{MemberState, TimelineEvent};
 use serde::{Deserialize, Serialize};
@@ -79,41 +78,11 @@ impl Record {
 
     /// Returns each member with the number of the last entry that was written without it.
     fn joinings(&self) -> Vec<(&str, &Member, u64)> {
-        let entries = self.timeline.iter().rev();
-        let first_mentions: BTreeMap<&str, u64> = entries
-            .filter_map(|(key, entry)| Some((entry.monitor.as_deref()?, *key)))
-            .collect();
-
         let joinings = self.named_members().map(|(name, member)| {
-            let entry = match member.joining {
-                Some(joining) => joining.entry,
-                None => self.derive_joining(member, first_mentions.get(name).copied()),
-            };
+            let entry = member.joining.map_or(u64::MAX, |joining| joining.entry);
             (name, member, entry)
         });
         joinings.collect()
-    }
-
-    /// Finds where a member that an older release stored has entered the timeline.
-    fn derive_joining(&self, member: &Member, first_mention: Option<u64>) -> u64 {
-        if self.header.manual_title.is_some() || member.monitor.is_none() {
-            return 0;
-        }
-        if let Some(key) = first_mention
-            && matches!(
-                self.timeline[&key].event,
-                TimelineEvent::Opened | TimelineEvent::Joined
-            )
-        {
-            return key;
-        }
-
-        // A full timeline has dropped the entry. It followed the first gap, and the failure's start.
-        let entries = self.timeline.iter().zip(1..);
-        let earlier = entries
-            .filter(|((key, entry), position)| **key == *position || entry.at < member.since);
-        let last = earlier.map(|((key, _), _)| *key).max().unwrap_or_default();
-        last.min(first_mention.unwrap_or(u64::MAX))
     }
 }
 

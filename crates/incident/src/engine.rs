@@ -53,14 +53,6 @@ pub enum Track {
         /// The latest observation.
         observation: Box<Observation>,
     },
-    /// Release 0.2.0 stored this when a user resolved an incident whose problem continued. The
-    /// engine discards it, so the caller should report the subject's state again.
-    Dismissed {
-        /// Time of the last observation before that.
-        observed_at: Ms,
-        /// The severity at that time.
-        severity: IncidentSeverity,
-    },
 }
 
 /// A row to store. `None` deletes it.

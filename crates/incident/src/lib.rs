@@ -17,7 +17,6 @@ mod affected;
 mod audience;
 mod engine;
 mod example;
-mod legacy;
 mod local_fault;
 mod member;
 mod observation;

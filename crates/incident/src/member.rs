@@ -61,7 +61,7 @@ pub struct Member {
     /// The keys of the latest changes to the tools, ending with the present one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) changes: Vec<String>,
-    /// `None` in the rows of releases up to 0.6.0.
+    /// `None` until the member is part of an incident.
     pub(crate) joining: Option<Joining>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) response: Option<Response>,

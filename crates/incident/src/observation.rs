@@ -64,8 +64,7 @@ pub struct MonitorInfo {
 /// The description of a problem.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Details {
-    /// What follows the monitor's name in a title, starting with `is` or `has`. For a subject
-    /// without a monitor, this is the whole title.
+    /// What follows the monitor's name in a title. For a subject without a monitor, this is the whole title.
     pub headline: String,
     /// The evidence in one sentence.
     pub summary: String,
@@ -111,6 +110,9 @@ pub struct Condition {
     pub group: Group,
     /// The description.
     pub details: Details,
+    /// The headline for several monitors. Without it, a title names only one of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plural: Option<String>,
 }
 
 /// The state of a subject.

@@ -91,6 +91,7 @@ mod tests {
             keeps_severity: false,
             group: Group::Key("all".to_owned()),
             details: Details::default(),
+            plural: None,
         })
     }
 

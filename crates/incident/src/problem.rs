@@ -3,12 +3,13 @@
 use std::ops::RangeInclusive;
 
 use api_types::member_facts::MemberFacts;
-use assessment::Assessment;
+use assessment::{Assessment, Cause, Lockout};
+use model::Reason;
 use model::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::member::Onset;
-use crate::{DEPLOY_WINDOW, Details, Ms, legacy};
+use crate::{DEPLOY_WINDOW, Details, Ms};
 
 /// An edit is recorded after it takes effect, so the first probe that it fails can be this much older.
 const EDIT_LAG: Ms = 1000;
@@ -32,16 +33,24 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    /// Reads a problem that has no assessment, because it was stored or has come through a released type.
+    /// Reads a problem that has no assessment, because it was stored or a scan has reported it.
     pub(crate) fn read(
         verdict: Option<Verdict>,
         details: Details,
         facts: Option<MemberFacts>,
     ) -> Self {
+        let (reason, scope) = (details.reason.as_deref(), details.scope.as_deref());
+        let mut assessment = Assessment::of_stored(verdict, reason, scope, facts.as_ref());
+        // A pending problem is stored without its facts.
+        let has_no_agent = scope.is_none() && details.regions.is_empty();
+        if reason == Some(Reason::AuthServerDown.as_str()) && has_no_agent {
+            assessment.cause = Cause::Lockout(Lockout::IssuerDown);
+        }
+
         Self {
             verdict,
-            assessment: legacy::assess(verdict, &details, facts.as_ref()),
-            plural: legacy::conjugate(&details.headline),
+            assessment,
+            plural: None,
             details,
             facts,
         }
@@ -102,8 +111,8 @@ struct Row {
     worst: (Option<Verdict>, Details),
     #[serde(default)]
     facts: Both<MemberFacts>,
-    /// Absent in the rows of releases up to 0.9.0.
-    plurals: Option<Both<String>>,
+    #[serde(default)]
+    plurals: Both<String>,
 }
 
 #[derive(Default, PartialEq, Serialize, Deserialize)]
@@ -123,10 +132,8 @@ impl From<Row> for Problems {
         };
         let mut present = Problem::read(verdict, row.details, row.facts.present);
 
-        if let Some(plurals) = row.plurals {
-            present.plural = plurals.present;
-            worst.plural = plurals.worst;
-        }
+        present.plural = row.plurals.present;
+        worst.plural = row.plurals.worst;
         Self { present, worst }
     }
 }
@@ -140,10 +147,10 @@ impl From<Problems> for Row {
                 present: present.facts,
                 worst: worst.facts,
             },
-            plurals: Some(Both {
+            plurals: Both {
                 present: present.plural,
                 worst: worst.plural,
-            }),
+            },
         }
     }
 }

@@ -16,8 +16,6 @@ pub struct Update {
     pub assessment: Assessment,
     /// The facts behind the description of a problem.
     pub facts: Option<MemberFacts>,
-    /// The problem's headline for several monitors. Without it, a title names only one of them.
-    pub plural: Option<String>,
     /// Why the subject's episode has ended, if that was not a recovery.
     pub closure: Option<Closure>,
     /// When the problem ended, if that was before the observation that proves it.
@@ -34,10 +32,7 @@ impl From<Observation> for Update {
         let details = condition.map(|condition| condition.details.clone());
         let verdict = condition.and(observation.verdict);
         let problem = Problem::read(verdict, details.unwrap_or_default(), None);
-        Self {
-            plural: problem.plural,
-            ..Self::new(observation, problem.assessment, None)
-        }
+        Self::new(observation, problem.assessment, None)
     }
 }
 
@@ -53,7 +48,6 @@ impl Update {
             observation,
             assessment,
             facts,
-            plural: None,
             closure: None,
             ended_at: None,
             has_moved: false,
@@ -67,7 +61,7 @@ impl Update {
             assessment: self.assessment.clone(),
             details: condition.details.clone(),
             facts: self.facts.clone(),
-            plural: self.plural.clone(),
+            plural: condition.plural.clone(),
         }
     }
 

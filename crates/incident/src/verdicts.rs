@@ -12,7 +12,6 @@ use assessment::{
 use model::verdict::Verdict;
 use model::{Class, Reason, failure};
 
-use crate::legacy::share_in;
 use crate::update::Update;
 use crate::{Condition, Details, Group, MonitorInfo, Ms, Observation, Signal, Subject};
 
@@ -80,6 +79,7 @@ impl VerdictChange {
                 reason: self.reason.clone(),
                 ..Details::default()
             },
+            plural: None,
         })
     }
 
@@ -101,6 +101,7 @@ impl VerdictChange {
             keeps_severity: !it.is_answered,
             group: self.group(it),
             details: self.details(it, facts),
+            plural: Some(self.headline(it, Number::Plural)),
         })
     }
 
@@ -201,7 +202,7 @@ impl VerdictChange {
         match (it.share, &it.part) {
             (Some(share), Part::Tool(tool)) => Some(format!("{share} on calls to `{tool}`")),
             (Some(share), Part::Whole | Part::Login) => Some(share.to_string()),
-            (None, _) => share_in(&self.evidence.why).map(str::to_owned),
+            (None, _) => None,
         }
     }
 
@@ -292,7 +293,6 @@ pub fn updates(
 
     let facts = member_facts(&change, &assessment, issuer_error);
     let signal = change.signal(&assessment, &facts);
-    let plural = change.headline(&assessment, Number::Plural);
     let text = match (&signal, assessment.cause) {
         (Signal::Failing(Condition { details, .. }), Cause::Lockout(_) | Cause::LoginEnded) => {
             format!("{name} {}. {}", details.headline, details.summary)
@@ -313,9 +313,10 @@ pub fn updates(
         evidence: Some(change.evidence),
         deploy: None,
     };
-    let mut update = Update::new(availability, assessment, Some(facts));
-    update.plural = Some(plural);
-    [update, mesh.into()]
+    [
+        Update::new(availability, assessment, Some(facts)),
+        mesh.into(),
+    ]
 }
 
 impl Details {

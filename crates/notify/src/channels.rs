@@ -15,7 +15,6 @@ pub(crate) mod webhook;
 use resource::Channel;
 
 use crate::capabilities::{Capabilities, Pacing};
-use crate::context::Context;
 use crate::destination::Move;
 use crate::message::Message;
 use crate::notification::Notification;
@@ -41,7 +40,6 @@ pub(crate) const SERVICE_DOMAINS: &[&[&str]] = &[
 pub(crate) struct Job<'a> {
     pub(crate) transport: Transport,
     pub(crate) notification: &'a Notification,
-    pub(crate) context: &'a Context,
     pub(crate) message: Message,
 }
 

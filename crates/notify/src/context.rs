@@ -1,5 +1,4 @@
-//! What a message reports in addition to its [`Notification`](crate::Notification), whose types
-//! cannot gain a field.
+//! The facts that a message reports in addition to its event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +11,9 @@ use model::response::fingerprint;
 use model::{Reason, Step};
 use serde::{Deserialize, Serialize};
 
+use crate::DigestEntry;
 use crate::ending::Ending;
 use crate::news::News;
-use crate::{DigestEntry, legacy};
 
 /// Maximum number of failures in a message.
 const MAX_FAILURES: usize = 3;
@@ -114,10 +113,9 @@ impl Context {
 
     /// Returns whether a digest's entry is resolved because its problem ended.
     pub(crate) fn has_recovered(&self, entry: &DigestEntry) -> bool {
-        self.recovered.as_ref().map_or_else(
-            || legacy::has_recovered(entry),
-            |ids| ids.contains(&entry.id),
-        )
+        self.recovered
+            .as_ref()
+            .is_some_and(|ids| ids.contains(&entry.id))
     }
 
     /// Returns the facts that a message about a channel's copy of the incident needs.

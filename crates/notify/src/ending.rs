@@ -7,7 +7,6 @@ use assessment::Closure;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Context;
-use crate::legacy;
 
 /// Why a destination receives a resolution. Webhooks receive it as `data.resolution`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,9 +76,7 @@ impl Ending {
     /// Returns why `incident`, as a resolution shows it, has ended.
     pub(crate) fn of(incident: &Incident, context: &Context) -> Self {
         if !incident.is_resolved() {
-            return context
-                .channel_ending
-                .unwrap_or_else(|| legacy::channel_ending(incident));
+            return context.channel_ending.unwrap_or(Self::NotRouted);
         }
         let members = &incident.members;
         let has = |state| members.iter().any(|member| member.state == state);

@@ -17,7 +17,6 @@ mod coverage;
 mod destination;
 mod display_names;
 mod ending;
-mod legacy;
 mod message;
 mod news;
 mod notification;
@@ -76,5 +75,5 @@ pub fn set_unreadable_channels(
 #[must_use]
 pub fn plain_text(dispatch: &outbox::Dispatch) -> String {
     let (spec, notification) = (&dispatch.channel.spec, &dispatch.notification);
-    message::Message::for_channel(spec, notification, &dispatch.context).plain(usize::MAX)
+    message::Message::for_channel(spec, notification).plain(usize::MAX)
 }

@@ -49,12 +49,12 @@ pub fn next_step(
 }
 
 /// Returns the page that renews a login, if the notification reports that one has ended.
-fn login_link(notification: &Notification, context: &Context) -> Option<Url> {
+fn login_link(notification: &Notification) -> Option<Url> {
     let (_, incident) = notification
         .event
         .incident()
         .filter(|(change, _)| *change != Change::Resolved)?;
-    let monitor = context.ended_login(incident)?;
+    let monitor = notification.context.ended_login(incident)?;
 
     let incident_page = Url::parse(notification.link.as_deref()?).ok()?;
     incident_page
@@ -85,31 +85,23 @@ pub(crate) struct Message {
 }
 
 impl Message {
-    pub(crate) fn of(notification: &Notification) -> Self {
-        Self::with(notification, &Context::default())
-    }
-
     /// Returns the message with every fact.
-    pub(crate) fn with(notification: &Notification, context: &Context) -> Self {
-        Self::build(notification, context, incident::message)
+    pub(crate) fn of(notification: &Notification) -> Self {
+        Self::build(notification, incident::message)
     }
 
     /// Returns the message for a channel. It is short if people read the channel.
-    pub(crate) fn for_channel(
-        spec: &Channel,
-        notification: &Notification,
-        context: &Context,
-    ) -> Self {
+    pub(crate) fn for_channel(spec: &Channel, notification: &Notification) -> Self {
         if Capabilities::of(spec).gets_digests {
-            Self::build(notification, context, short::message)
+            Self::build(notification, short::message)
         } else {
-            Self::with(notification, context)
+            Self::of(notification)
         }
     }
 
     /// Returns the text for an incident's first message, which is edited to show the current state.
-    pub(crate) fn current(notification: &Notification, context: &Context) -> Self {
-        Self::build(notification, context, |change, incident, context, now| {
+    pub(crate) fn current(notification: &Notification) -> Self {
+        Self::build(notification, |change, incident, context, now| {
             let shown = if change == Change::Resolved {
                 change
             } else {
@@ -121,9 +113,9 @@ impl Message {
 
     fn build(
         notification: &Notification,
-        context: &Context,
         describe: fn(Change, &Incident, &Context, Time) -> Self,
     ) -> Self {
+        let context = &notification.context;
         let now = Time::from_unix_ms(notification.at_ms);
         let mut message = match &notification.event {
             Event::Incident { change, incident } => describe(*change, incident, context, now),
@@ -141,7 +133,7 @@ impl Message {
         }
         message.link(
             "Log in again",
-            login_link(notification, context).as_ref().map(Url::as_str),
+            login_link(notification).as_ref().map(Url::as_str),
         );
         message.link("Details", notification.link.as_deref());
         message

@@ -7,7 +7,7 @@ use api_types::incidents::Incident;
 use api_types::is_closed_without_recovery;
 use serde::{Deserialize, Serialize};
 
-use crate::legacy::CLOSED;
+use crate::context::Context;
 use crate::message::Message;
 
 /// One event for one channel, with everything that is needed to send it.
@@ -26,6 +26,15 @@ pub struct Notification {
     pub runbook: Option<String>,
     /// What happened.
     pub event: Event,
+    /// What the message reports in addition to the event.
+    #[serde(flatten, deserialize_with = "context_or_default")]
+    pub(crate) context: Context,
+}
+
+/// Reads a stored context. One that cannot be read must not cancel a page.
+fn context_or_default<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Context, D::Error> {
+    let fields = serde_json::Value::deserialize(input)?;
+    Ok(serde_json::from_value(fields).unwrap_or_default())
 }
 
 impl Notification {
@@ -39,6 +48,7 @@ impl Notification {
             owner: None,
             runbook: None,
             event,
+            context: Context::default(),
         }
     }
 
@@ -182,7 +192,7 @@ impl DigestEntry {
     pub fn of(incident: &Incident) -> Self {
         let mut title = incident.title.clone();
         if is_closed_without_recovery(incident) {
-            title += CLOSED;
+            title += " (closed without a recovery)";
         }
         Self {
             id: incident.id,

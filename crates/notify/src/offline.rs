@@ -7,7 +7,6 @@ use resource::Channel;
 use serde_json::{Value, json};
 
 use crate::channels::{Sent, alertmanager, descriptor, pagerduty, webhook};
-use crate::context::Context;
 use crate::message::Message;
 use crate::sender::initial_state;
 use crate::transport::Response;
@@ -58,7 +57,7 @@ fn send(
     let url = secrets.get("/url").or_else(|| secrets.get("/urls/0"));
     let url = url.map_or("", |url| url.expose());
     if matches!(spec, Channel::Webhook(_)) {
-        for part in webhook::parts(notification, &Context::default(), state) {
+        for part in webhook::parts(notification, state) {
             let body = serde_json::from_str(&part.body).unwrap_or_default();
             webhook::check(&request(url, &body)?)?;
             part.confirm(state);

@@ -7,10 +7,8 @@ use dial::Dialer;
 use resource::{Channel, Service};
 
 use crate::channels::{self, Job, descriptor};
-use crate::context::Context;
 use crate::message::Message;
 use crate::notification::Notification;
-use crate::outbox::Dispatch;
 use crate::outcome::Outcome;
 use crate::proxy::NotificationProxy;
 use crate::state::ChannelState;
@@ -62,38 +60,11 @@ impl Sender {
         state: &ChannelState,
         now_ms: u64,
     ) -> Attempt {
-        self.attempt(spec, notification, &Context::default(), state, now_ms)
-            .await
-    }
-
-    /// Like [`Self::send`], for an attempt of the outbox. Its message also quotes the failures
-    /// behind an incident.
-    pub async fn dispatch(&self, dispatch: &Dispatch, now_ms: u64) -> Attempt {
-        let (spec, notification) = (&dispatch.channel.spec, &dispatch.notification);
-        self.attempt(
-            spec,
-            notification,
-            &dispatch.context,
-            &dispatch.state,
-            now_ms,
-        )
-        .await
-    }
-
-    async fn attempt(
-        &self,
-        spec: &Channel,
-        notification: &Notification,
-        context: &Context,
-        state: &ChannelState,
-        now_ms: u64,
-    ) -> Attempt {
         let mut state = initial_state(spec, notification, state);
         let job = Job {
             transport: Transport::new(self.dialer.clone(), self.proxy.clone(), spec, now_ms),
             notification,
-            context,
-            message: Message::for_channel(spec, notification, context),
+            message: Message::for_channel(spec, notification),
         };
         let outcome = match Box::pin(channels::send(spec, &job, &mut state)).await {
             Ok(()) => descriptor(spec).success(),

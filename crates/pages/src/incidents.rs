@@ -15,12 +15,13 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentMember, IncidentState, MemberState, TimelineEntry, TimelineEvent,
 };
-use api_types::member_facts::{FactsByMonitor, MemberFacts};
+use api_types::member_facts::FactsByMonitor;
 use api_types::status::{Status, TraceComparison};
 use api_types::{
-    EDIT_NOTE, Time, differing_errors, ended_at, facts_in, has_ended_without_recovery, recovered_at,
+    EDIT_NOTE, Time, differing_errors, ended_at, has_ended_without_recovery, recovered_at,
 };
 use askama::Template;
+use assessment::Selection;
 use model::contract::ChangeClass;
 use model::monitor::WarningKind;
 
@@ -163,8 +164,7 @@ fn after_error(
     facts: &FactsByMonitor,
 ) -> Option<String> {
     let is_shown = Some(failures.first()?.reason.to_string()) == incident.reason;
-    let lead = MemberFacts::of_lead(incident, facts)
-        .map_or_else(|| facts_in(&incident.summary, ""), |(_, own)| own.clone());
+    let (_, lead) = Selection::all(incident).lead_facts(facts)?;
     let stop = if lead.remark.is_empty() { "" } else { ". " };
     let edit = if lead.ended_by_edit && lead.approved.is_none() {
         EDIT_NOTE

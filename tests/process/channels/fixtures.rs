@@ -102,10 +102,9 @@ pub(super) fn filled_with(text: &str, members: usize) -> Incident {
 
 pub(super) fn notification(event: Event) -> Notification {
     let at_ms = time("14:17:20").0.as_millisecond().try_into().unwrap();
-    Notification {
-        link: Some("https://mesh.example.com/incidents/42".into()),
-        ..Notification::new(format!("d.{}", event.name()), at_ms, event)
-    }
+    let mut notification = Notification::new(format!("d.{}", event.name()), at_ms, event);
+    notification.link = Some("https://mesh.example.com/incidents/42".into());
+    notification
 }
 
 pub(super) fn about(change: Change, incident: Incident) -> Notification {

@@ -19,10 +19,9 @@ pub(super) fn rollback(why: &str) -> Notification {
     gate.decided_at = Some(time("14:02:05"));
     gate.version = Some("1.5.1".into());
     gate.last_promoted_version = Some("1.4.2".into());
-    Notification {
-        owner: Some("Docs team".into()),
-        ..notification(Event::Gate { gate })
-    }
+    let mut notification = notification(Event::Gate { gate });
+    notification.owner = Some("Docs team".into());
+    notification
 }
 
 /// A digest of 300 incidents, of which the last is critical.

@@ -14,7 +14,7 @@ use verdict::{MAX_ROLLOUT_DURATION, VerdictCause};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
-use crate::findings::warning;
+use crate::findings::shared_warning;
 
 /// How long a change that is not breaking must last to warn, so that a rollout can be approved first.
 const DRIFT_DELAY: Ms = 5 * MINUTE;
@@ -94,14 +94,13 @@ impl Behind {
 
         let mut facts = MemberFacts::with_remark(&ahead_sentence(rollout));
         facts.rollout = Some(rollout.clone());
-        let headline = behind_headline(rollout, Number::Singular);
+        let headline = |number| behind_headline(rollout, number);
         let condition = Condition {
             group: Group::Key(format!("behind in {}", rollout.behind.join(" "))),
-            ..warning("mixed_rollout", headline, facts.remark.clone(), now)
+            ..shared_warning("mixed_rollout", headline, facts.remark.clone(), now)
         };
         let mut detection = Detection::new(engine, subject, Signal::Failing(condition), now);
         detection.update.facts = Some(facts);
-        detection.update.plural = Some(behind_headline(rollout, Number::Plural));
         detection
     }
 }
@@ -188,21 +187,22 @@ impl ToolChange {
             Some(class) => format!("a {} change", class_name(class)),
             None => "a change".to_owned(),
         };
-        let tools = self.tools.as_deref().unwrap_or("its tool list");
-        let headline = if self.regions.is_empty() {
-            format!("has {change} to {tools}")
+        let place = if self.regions.is_empty() {
+            String::new()
         } else {
-            format!(
-                "has {change} to {tools} in {}",
-                names(&self.regions, "regions")
-            )
+            format!(" in {}", names(&self.regions, "regions"))
+        };
+        let headline = |number: Number| {
+            let all = number.pick("its tool list", "their tool list");
+            let tools = self.tools.as_deref().unwrap_or(all);
+            format!("{} {change} to {tools}{place}", number.pick("has", "have"))
         };
         let summary = self
             .changes
             .as_deref()
             .unwrap_or("The tool list differs from the contract");
         let is_breaking = self.class == Some(ChangeClass::Breaking);
-        let mut condition = warning("contract_drift", headline, summary, now);
+        let mut condition = shared_warning("contract_drift", headline, summary, now);
         condition.details.regions.clone_from(&self.regions);
         Signal::Failing(Condition {
             delay: if is_breaking { 0 } else { DRIFT_DELAY },

@@ -11,7 +11,7 @@ use model::{CheckId, MonitorDefinition, Reason, Severity};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
-use crate::findings::warning;
+use crate::findings::{having, shared_warning};
 
 const DAY: i64 = 86_400;
 /// The notice that applies whatever the monitor's settings, in seconds.
@@ -237,12 +237,12 @@ fn expiry(
     let sentence = |(at, noun): &(Timestamp, &str)| format!("The {noun} {} at {at}", verb(*at));
     let summary = due.iter().map(sentence).collect::<Vec<_>>().join(". ");
     let (at, noun) = *due.first()?;
-    let headline = format!("has a {noun} that {} on {}", verb(at), at.strftime("%F"));
+    let expiring = format!("a {noun} that {} on {}", verb(at), at.strftime("%F"));
     let fails_probes = certificate == Some(at.as_second()) && at <= wall;
     Some(Condition {
         group: Group::Key(group_key(noun, at)),
         delay: if fails_probes { PAGE_WAIT } else { 0 },
-        ..warning(&format!("{noun}_expiry"), headline, summary, now)
+        ..shared_warning(&format!("{noun}_expiry"), having(&expiring), summary, now)
     })
 }
 

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use api_types::Time;
 use api_types::incidents::{IncidentEvidence, IncidentSeverity, WitnessState};
 use assessment::{
-    Assessment, Closure, Concern, Number, edges, finding_headline, is_path, place_name, sides,
+    Assessment, Closure, Concern, edges, finding_headline, is_path, place_name, sides,
 };
 use incident::{
     Condition, Details, Engine, Group, MINUTE, Ms, Observation, Signal, Subject, Topic, Update,
@@ -22,7 +22,7 @@ use verdict::{EVERYWHERE, Finding, FindingList, Symptom};
 
 use super::{Detection, Detector};
 use crate::facts::{Facts, witness};
-use crate::findings::warning;
+use crate::findings::shared_warning;
 use uplinks::Uplinks;
 pub(crate) use uplinks::warned_channels;
 
@@ -94,7 +94,6 @@ struct Warning<'a> {
     finding: &'a Finding,
     assessment: Assessment,
     condition: Condition,
-    plural: String,
     evidence: IncidentEvidence,
 }
 
@@ -111,9 +110,9 @@ impl<'a> Warning<'a> {
             None if finding.agents.len() == 1 => (EVERYWHERE, place_name(&sides)),
             None => (EVERYWHERE, EVERYWHERE.to_owned()),
         };
-        let mut condition = warning(
+        let mut condition = shared_warning(
             finding.symptom.reason(),
-            finding_headline(finding, &place, Number::Singular),
+            |number| finding_headline(finding, &place, number),
             finding.summary.clone(),
             finding.since,
         );
@@ -133,7 +132,6 @@ impl<'a> Warning<'a> {
             finding,
             assessment,
             condition,
-            plural: finding_headline(finding, &place, Number::Plural),
             evidence,
         }
     }
@@ -159,8 +157,7 @@ impl<'a> Warning<'a> {
             evidence: Some(self.evidence),
             ..Observation::new(self.subject, Signal::Failing(self.condition), now)
         };
-        let mut update = Update::new(observation, self.assessment, Some(facts));
-        update.plural = Some(self.plural);
+        let update = Update::new(observation, self.assessment, Some(facts));
         Detection { update, is_news }
     }
 

@@ -8,7 +8,7 @@ use model::{WIDGET_BROKEN, Widget, WidgetReport, WidgetState};
 
 use super::{Detection, Detector};
 use crate::facts::Facts;
-use crate::findings::warning;
+use crate::findings::{having, shared_warning};
 
 /// Maximum number of broken widgets that a warning describes.
 const MAX_DESCRIBED: usize = 3;
@@ -111,10 +111,11 @@ impl WidgetDetector {
         } else {
             "widget"
         };
-        let headline = format!("has a broken {kind} in {}{place}", names(&tools, "tools"));
+        let fault = format!("a broken {kind} in {}{place}", names(&tools, "tools"));
         self.0.insert(subject.clone(), broken);
 
-        let mut condition = warning(WIDGET_BROKEN, headline, sentences.join(". "), now);
+        let mut condition =
+            shared_warning(WIDGET_BROKEN, having(&fault), sentences.join(". "), now);
         if is_regional && let Some(fault) = confirmed {
             condition.delay = REGIONAL_DELAY;
             condition.details.regions.clone_from(&fault.regions);

@@ -140,6 +140,5 @@ fn warn(update: &mut Update, cause: Cause, headline: &str, summary: String, now:
     let mut facts = update.assessment.facts();
     facts.remark = summary;
     update.facts = Some(facts);
-    update.plural = None;
     update.ended_at = None;
 }

@@ -96,7 +96,14 @@ impl StoreWatch {
         for dispatch in self.alarm.poll_dispatch(now()) {
             let sender = self.sender.clone();
             self.attempts.spawn(async move {
-                let attempt = sender.dispatch(&dispatch, now()).await;
+                let attempt = sender
+                    .send(
+                        &dispatch.channel.spec,
+                        &dispatch.notification,
+                        &dispatch.state,
+                        now(),
+                    )
+                    .await;
                 (dispatch, attempt)
             });
         }

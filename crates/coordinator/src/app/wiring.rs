@@ -66,6 +66,7 @@ pub(super) struct Inputs<'a> {
 /// Builds the control plane, and loads everything but the monitors.
 pub(super) async fn build(inputs: Inputs<'_>) -> anyhow::Result<AppState> {
     let (config, data, grpc, ca) = (inputs.config, inputs.data, inputs.grpc, inputs.ca.clone());
+    super::migration::run(&inputs.store).await?;
     let wiring = Wiring::new(inputs);
     let scheduling = wiring.scheduling();
     let resources = Resources::open(&wiring.store, config.monitors_dir.is_some()).await;

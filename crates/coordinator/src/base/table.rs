@@ -18,8 +18,6 @@ pub(crate) use scan::{Entries, Rows};
 /// What a read does with a row that cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnCorrupt {
-    /// Returns a permanent error that names the row. Never use it for a table that is read at start-up.
-    Fail,
     /// Logs a warning that names the row, and treats the row as absent.
     Skip,
     /// Treats the row as absent without logging. Use it for rows that the coordinator recomputes.
@@ -63,7 +61,7 @@ impl<T> Table<T> {
         }
     }
 
-    /// Keeps the parser's message, which can quote a value, out of errors and logs.
+    /// Keeps the parser's message, which can quote a value, out of the log.
     pub(crate) const fn with_secrets(mut self) -> Self {
         self.has_secrets = true;
         self
@@ -130,23 +128,22 @@ impl<T: Serialize> Table<T> {
 }
 
 impl<T: DeserializeOwned> Table<T> {
-    /// Decodes a stored row. Returns `None` for a corrupt row, unless the table fails on those.
-    pub(crate) fn decode(self, id: &str, bytes: &[u8]) -> Result<Option<T>, StoreError> {
-        let error = match serde_json::from_slice(bytes) {
-            Ok(row) => return Ok(Some(row)),
-            Err(error) if self.has_secrets => format!("invalid at column {}", error.column()),
-            Err(error) => error.to_string(),
-        };
-        let table = self.name();
-        match self.on_corrupt {
-            OnCorrupt::Fail => {
-                let message = format!("the row `{id}` of the table `{table}` is corrupt: {error}");
-                return Err(StoreError::permanent(message));
-            }
-            OnCorrupt::Skip => tracing::warn!(table, id, error, "skipping a corrupt stored row"),
-            OnCorrupt::Ignore => {}
+    /// Decodes a stored row. Returns `None` for a corrupt row.
+    pub(crate) fn decode(self, id: &str, bytes: &[u8]) -> Option<T> {
+        let row = serde_json::from_slice(bytes);
+        if let (Err(error), OnCorrupt::Skip) = (&row, self.on_corrupt) {
+            let (table, error) = (self.name(), self.describe(error));
+            tracing::warn!(table, id, error, "skipping a corrupt stored row");
         }
-        Ok(None)
+        row.ok()
+    }
+
+    fn describe(self, error: &serde_json::Error) -> String {
+        if self.has_secrets {
+            format!("invalid at column {}", error.column())
+        } else {
+            error.to_string()
+        }
     }
 
     /// Returns whether a stored row can be decoded, without logging.
@@ -162,14 +159,13 @@ impl<T: DeserializeOwned> Table<T> {
     ) -> Result<Vec<Option<T>>, StoreError> {
         let values = store.read_entries(self.collection, ids).await?;
         let rows = ids.iter().zip(values);
-        rows.map(|(id, value)| value.map_or(Ok(None), |it| self.decode(id, &it)))
-            .collect()
+        Ok(rows.map(|(id, value)| self.decode(id, &value?)).collect())
     }
 
     /// Returns a row, or `None` if it does not exist.
     pub(crate) async fn get(self, store: &DynStore, id: &str) -> Result<Option<T>, StoreError> {
         let stored = read_or_empty(store, self.collection, id).await?;
-        stored.map_or(Ok(None), |bytes| self.decode(id, &bytes))
+        Ok(stored.and_then(|bytes| self.decode(id, &bytes)))
     }
 
     /// Starts reading the rows whose IDs start with `prefix`, in the order of their IDs.
@@ -192,8 +188,8 @@ impl<T: Serialize + DeserializeOwned> Table<T> {
     ) -> Result<Option<T>, StoreError> {
         loop {
             let stored = read_or_empty(store, self.collection, id).await?;
-            let old = stored.as_ref().map(|bytes| self.decode(id, bytes));
-            let row = change(old.transpose()?.flatten());
+            let old = stored.as_ref().and_then(|bytes| self.decode(id, bytes));
+            let row = change(old);
             let new = row.as_ref().map(|row| self.encode(row)).transpose()?;
             if new == stored || swap(store, self.collection, id, stored, new).await? {
                 return Ok(row);

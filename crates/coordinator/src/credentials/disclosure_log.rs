@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use rpc::v1::ScheduleItem;
 use serde::{Deserialize, Serialize};
-use store::{DynStore, Kind, Store as _, StoreError, Transaction};
+use store::{DynStore, Store as _, StoreError, Transaction};
 
 use crate::base::clock::unix_ms;
 use crate::base::limits::MAX_CLUSTER_MONITORS;
@@ -16,8 +16,6 @@ use crate::scheduling::planner::WithheldMonitors;
 
 /// The stored disclosures, by `AGENT/MONITOR`.
 const DISCLOSURES: Table<DisclosureTimes> = Table::named("secrets-sent", OnCorrupt::Skip);
-/// All disclosures of an agent in one row, as earlier releases stored them. It is only read.
-const BY_AGENT: Table<Monitors> = Table::builtin(Kind::SecretsSent, OnCorrupt::Fail);
 /// Number of entries that are evicted at a time.
 const EVICTION_BATCH: usize = 1000;
 /// Resolution of `last_ms`. It avoids a write every time an agent reconnects or gets a new token.
@@ -75,12 +73,12 @@ impl DisclosureLog {
     }
 
     async fn read(&mut self, store: &DynStore) -> Result<(), StoreError> {
-        let mut monitors = BY_AGENT.get(store, &self.agent).await?.unwrap_or_default();
+        let mut monitors = Monitors::new();
         let prefix = self.entry_id("");
         let mut rows = Entries::new(store, DISCLOSURES.collection(), &prefix);
         while let Some((id, row)) = rows.next().await? {
             // An unreadable row still shows that the secrets were sent, although not when.
-            let times = DISCLOSURES.decode(&id, &row)?.unwrap_or_default();
+            let times = DISCLOSURES.decode(&id, &row).unwrap_or_default();
             monitors.insert(id.strip_prefix(&prefix).unwrap_or(&id).to_owned(), times);
         }
         (self.monitors, self.is_read) = (monitors, true);
@@ -311,24 +309,6 @@ mod tests {
                 .count(),
             0
         );
-    }
-
-    #[tokio::test]
-    async fn continues_the_log_of_an_earlier_release() {
-        let store = DynStore::new(MemoryStore::new(0));
-        let times = serde_json::json!({ "first_ms": 5, "last_ms": 6, "generation": 1 });
-        let old = serde_json::json!({ "docs": times, "shop": times }).to_string();
-        let written = store.replace(Kind::SecretsSent, "eu-1", None, Some(old.into()));
-        assert!(written.await.unwrap());
-        let mut log = DisclosureLog::new("eu-1");
-        log.write(&store, &[("docs".to_owned(), 2)], 9)
-            .await
-            .unwrap();
-        let log = DisclosureLog::open(&store, "eu-1").await.unwrap();
-        let times = log
-            .monitors()
-            .map(|(name, times)| (&name[..], times.first_ms, times.last_ms));
-        assert_eq!(times.collect::<Vec<_>>(), [("docs", 5, 9), ("shop", 5, 6)]);
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl Deploys {
     pub(super) async fn restore_gates(&self) -> Result<(), StoreError> {
         let mut entries = Entries::new(&self.store, RUNNING_GATES.collection(), "");
         while let Some((id, bytes)) = entries.next().await? {
-            let Some(mut progress) = RUNNING_GATES.decode(&id, &bytes)? else {
+            let Some(mut progress) = RUNNING_GATES.decode(&id, &bytes) else {
                 tracing::error!(gate = id, "cannot continue a gate; override it");
                 continue;
             };

@@ -260,8 +260,8 @@ impl Incidents {
             .store
             .read_entry(FAILURES.collection(), &key)
             .await?;
-        let before = stored.as_ref().map(|row| FAILURES.decode(&key, row));
-        let before = before.transpose()?.flatten().unwrap_or_default();
+        let before = stored.as_ref().and_then(|row| FAILURES.decode(&key, row));
+        let before = before.unwrap_or_default();
         let mut row = before.clone();
         row.iter_mut().for_each(|it| it.is_past = true);
         for new in found {

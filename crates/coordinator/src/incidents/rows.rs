@@ -130,7 +130,7 @@ pub(super) async fn read_record(store: &DynStore, id: u64) -> Result<Option<Reco
     let mut rows = Entries::new(store, ROWS, &prefix);
     // The header sorts first.
     let header = rows.next().await?;
-    let header = header.map_or(Ok(None), |(key, row)| HEADERS.decode(&key, &row))?;
+    let header = header.and_then(|(key, row)| HEADERS.decode(&key, &row));
     let Some(mut record) = header.map(Record::new) else {
         return Ok(None);
     };
@@ -140,13 +140,13 @@ pub(super) async fn read_record(store: &DynStore, id: u64) -> Result<Option<Reco
             .and_then(|key| key.split_once(' '))
         {
             Some(("m", name)) => {
-                let member = MEMBERS.decode(&key, &row)?;
+                let member = MEMBERS.decode(&key, &row);
                 record
                     .members
                     .extend(member.map(|it| (name.to_owned(), it)));
             }
             Some(("t", number)) => {
-                let entry = TIMELINES.decode(&key, &row)?;
+                let entry = TIMELINES.decode(&key, &row);
                 record
                     .timeline
                     .extend(number.parse::<u64>().ok().zip(entry));
@@ -160,9 +160,7 @@ pub(super) async fn read_record(store: &DynStore, id: u64) -> Result<Option<Reco
 /// Restores the engine from the store.
 pub(super) async fn read_engine(store: &DynStore) -> Result<(Engine, Head), StoreError> {
     let stored = read_or_empty(store, HEAD.collection(), HEAD_ID).await?;
-    let head = stored
-        .as_ref()
-        .map_or(Ok(None), |row| HEAD.decode(HEAD_ID, row))?;
+    let head = stored.as_ref().and_then(|row| HEAD.decode(HEAD_ID, row));
     let mut head = Head {
         stored,
         ..head.unwrap_or_default()
@@ -182,8 +180,6 @@ pub(super) async fn read_engine(store: &DynStore) -> Result<(Engine, Head), Stor
     }
     let mut tracks = TRACKS.scan(store, "");
     while let Some((_, (subject, track))) = tracks.next().await? {
-        // The engine discards a dismissal, so the monitor's stored verdict must be applied again.
-        head.is_synchronised &= matches!(track, Track::Pending { .. });
         engine.restore_track(subject, track);
     }
     Ok((engine, head))

@@ -45,12 +45,10 @@ pub(crate) async fn page(
             ManagedBy::Api
         };
         let record = records.get(monitor.id.as_str());
-        let record = record.map_or(Ok(None), |bytes| {
-            OWNERSHIP.decode(monitor.id.as_str(), bytes)
-        })?;
-        Ok((monitor, managed_by, record.and_then(|record| record.source)))
+        let record = record.and_then(|bytes| OWNERSHIP.decode(monitor.id.as_str(), bytes));
+        (monitor, managed_by, record.and_then(|record| record.source))
     });
-    page.collect()
+    Ok(page.collect())
 }
 
 /// Returns at least the entries of a collection from `after` to the last of `monitors`.

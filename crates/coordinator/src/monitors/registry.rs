@@ -29,6 +29,7 @@ use crate::status::transition_row;
 use batch::{Stored, Write};
 
 pub(crate) use changes::{Applied, PutItem, PutOptions};
+pub(crate) use migration::MIGRATIONS;
 
 /// The audit log records each change of a batch under the name of the operation for a single monitor.
 pub(crate) const PUT_ACTION: &str = "putMonitor";

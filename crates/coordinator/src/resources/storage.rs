@@ -34,7 +34,7 @@ pub(super) async fn load(
         let mut rows = Entries::new(store, COLLECTION, &prefix);
         while let Some((id, row)) = rows.next().await? {
             let name = id.strip_prefix(&prefix).unwrap_or(&id);
-            if let Some(record) = RESOURCES.decode(&id, &row)? {
+            if let Some(record) = RESOURCES.decode(&id, &row) {
                 match decode(kind, name, record) {
                     Ok(resource) => {
                         set.insert(&resource);

@@ -42,13 +42,10 @@ impl Pending {
 impl Engine {
     /// Adds the stored state of a subject outside incidents.
     pub fn restore_track(&mut self, subject: Subject, track: Track) {
-        if let Track::Pending { due, observation } = track {
-            self.timers.insert((due, Timer::Open(subject.clone())));
-            self.pending
-                .insert(subject, Pending::new(due, (*observation).into()));
-        } else {
-            self.dirty.tracks.insert(subject);
-        }
+        let Track::Pending { due, observation } = track;
+        self.timers.insert((due, Timer::Open(subject.clone())));
+        self.pending
+            .insert(subject, Pending::new(due, (*observation).into()));
     }
 
     /// Gives a pending problem the assessment and the facts of a new reading of its own transition.

@@ -115,23 +115,6 @@ fn a_key_revises_only_its_own_notes_by_the_numbers_that_it_sees() {
 }
 
 #[test]
-fn the_members_of_an_older_releases_note_are_derived_from_a_full_timeline() {
-    let mut world = after_outages(100, "bank outage!; 1");
-    world.write(ADMIN, "early");
-    world.wait(1);
-    for number in 0..200 {
-        world.set(&format!("late{number}"), "outage!");
-    }
-    world.withdraw(ADMIN, 2).unwrap();
-    for member in world.rows.members.get_mut(&11).unwrap().values_mut() {
-        member.joining = None;
-    }
-
-    let counts = ["m10", "bank", "late0", "late199"].map(|user| world.notes_of(user).len());
-    assert_eq!(counts, [2, 2, 0, 0]);
-}
-
-#[test]
 fn the_alert_is_acknowledged_once_every_failing_member_is() {
     for mut world in shared_incidents() {
         world.set("shop@h", "outage!");

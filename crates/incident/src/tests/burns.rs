@@ -14,6 +14,7 @@ fn burn(world: &mut World, monitor: &str, severity: IncidentSeverity) {
         keeps_severity: false,
         group: Group::Lasting("shop".to_owned()),
         details: Details::default(),
+        plural: None,
     };
     let subject = Subject::new(IncidentKind::Slo, monitor);
     let mut seen = Observation::new(subject, Signal::Failing(condition), world.now());

@@ -17,6 +17,7 @@ fn alerts(world: &mut World, monitor: &str, change: &str) -> bool {
         keeps_severity: false,
         group: Group::Lasting(change.to_owned()),
         details: Details::default(),
+        plural: None,
     });
     let mut seen = Observation::new(Subject::new(IncidentKind::Contract, monitor), signal, now);
     seen.monitor = Some(MonitorInfo::default());

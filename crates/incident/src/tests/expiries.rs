@@ -18,6 +18,7 @@ fn scan(world: &mut World, expiring: Option<&str>) {
             delay: 0,
             keeps_severity: false,
             group: Group::Key(noun.to_owned()),
+            plural: Some(format!("have a {noun} that expires")),
             details: Details {
                 headline: format!("has a {noun} that expires"),
                 reason: Some(format!("{noun}_expiry")),

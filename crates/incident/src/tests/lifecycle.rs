@@ -123,19 +123,6 @@ fn resolving_a_problem_that_continues_is_a_snooze() {
 }
 
 #[test]
-fn dismissal_of_an_older_release_is_deleted() {
-    let subject = Subject::new(IncidentKind::Contract, "a");
-    let dismissed = Track::Dismissed {
-        observed_at: START,
-        severity: IncidentSeverity::Warning,
-    };
-    let mut world = World::default();
-    world.rows.tracks.insert(subject.clone(), dismissed);
-    world.restart();
-    assert!(world.rows.tracks.is_empty() && world.engine.is_news(&subject, &drift()));
-}
-
-#[test]
 fn maintenance_mutes_only_while_no_member_fails() {
     let mut world = World::run("a@h outage!; b@h outage!; a@h maintenance");
     assert!(!world.incident(1).muted);
@@ -208,6 +195,7 @@ fn drift() -> Signal {
         keeps_severity: false,
         group: Group::Alone,
         details: Details::default(),
+        plural: None,
     })
 }
 

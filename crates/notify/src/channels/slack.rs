@@ -115,7 +115,7 @@ async fn edit_first_message(spec: &SlackSpec, job: &Job<'_>, state: &mut Channel
     let Some(thread) = &state.thread else {
         return Ok(());
     };
-    let mut body = payload(&Message::current(job.notification, job.context));
+    let mut body = payload(&Message::current(job.notification));
     body["channel"] = json!(state.chat.as_ref().or(spec.channel.as_ref()));
     body["ts"] = json!(thread);
     let response = call(spec, job, "chat.update", &body).await?;

@@ -90,7 +90,7 @@ async fn edit_and_reply(spec: &TelegramSpec, job: &Job<'_>, state: &mut ChannelS
     let first = |state: &ChannelState| state.thread.as_ref()?.parse::<i64>().ok();
     // The edit comes first because it is safe to repeat.
     if let Some(id) = first(state) {
-        let message = Message::current(job.notification, job.context);
+        let message = Message::current(job.notification);
         let fields = json!({ "message_id": id });
         let response = call(spec, job, state, "editMessageText", &message, fields).await?;
         let description = response.json["description"].as_str().unwrap_or_default();

@@ -14,7 +14,6 @@ use serde_json::{Map, Value, json};
 pub(crate) use self::continuations::parts;
 use super::{Descriptor, Job, Sent};
 use crate::capabilities::{Capabilities, RateLimit};
-use crate::context::Context;
 use crate::destination::location;
 use crate::ending::{Ending, closing_edit};
 use crate::notification::{Change, Event, Notification};
@@ -58,7 +57,7 @@ impl Descriptor for WebhookSpec {
 }
 
 pub(super) async fn send(spec: &WebhookSpec, job: &Job<'_>, state: &mut ChannelState) -> Sent {
-    for part in parts(job.notification, job.context, state) {
+    for part in parts(job.notification, state) {
         post(spec, job, &part.id, part.body.clone()).await?;
         part.confirm(state);
     }
@@ -96,8 +95,8 @@ fn sign(key: &[u8], id: &str, timestamp: u64, body: &str) -> String {
     format!("v1,{}", STANDARD.encode(tag))
 }
 
-pub(crate) fn body(notification: &Notification, context: &Context, state: &ChannelState) -> String {
-    let event = &notification.event;
+pub(crate) fn body(notification: &Notification, state: &ChannelState) -> String {
+    let Notification { event, context, .. } = notification;
     // Receivers handle four incident types, and see `opened` before the others.
     let kind = match event.incident() {
         Some((Change::Escalation, _)) if !state.is_open => Change::Opened.event_name(),

@@ -5,7 +5,7 @@ mod advice;
 use api_types::failures::IncidentFailure;
 use api_types::incidents::{Incident, IncidentKind, IncidentMember, WitnessState};
 use api_types::member_facts::{MemberFacts, MonitorEdit};
-use api_types::{Time, differing_errors, facts_in, weakness_cause_in, without_check_ids};
+use api_types::{Time, differing_errors, without_check_ids};
 use assessment::{Assessment, Cause, Concern, Selection};
 use model::verdict::Verdict;
 use model::{ERROR_RESULT, Reason, phrase};
@@ -51,10 +51,8 @@ impl<'a> Problem<'a> {
         let titled = Selection::titled(incident);
         let assessment = titled.assessment(&context.facts);
         let own = assessment.error.filter(|_| is_probed);
-        let why = incident.evidence.as_ref().map_or("", |it| &it.why);
         let mut facts = match titled.lead_facts(&context.facts) {
             Some((_, stored)) => stored.clone(),
-            None if is_probed => facts_in(&incident.summary, why),
             None => MemberFacts::with_remark(&incident.summary),
         };
         facts.remark = facts.remark.trim_end_matches(['.', ' ']).to_owned();
@@ -230,7 +228,7 @@ impl<'a> Problem<'a> {
     pub(super) fn weakness_cause(&self, now: Time) -> Option<&str> {
         let sentence = self.weakness(now)?;
         let cause = self.facts.weak_evidence_cause.as_deref();
-        Some(cause.unwrap_or_else(|| weakness_cause_in(sentence)))
+        Some(cause.unwrap_or(sentence))
     }
 
     /// Returns the sentence about weak evidence, while it holds.

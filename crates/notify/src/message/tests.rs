@@ -32,13 +32,13 @@ fn opening(incident: Incident, excerpt: &str) -> Message {
     let failures = vec![failure];
     let (change, incident) = (Change::Opened, Box::new(incident));
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
-    Message::with(
+    Message::of(&with(
         &notification,
         &Context {
             failures,
             ..Context::default()
         },
-    )
+    ))
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_new_baseline_is_not_called_a_recovery() {
     assert!(!Context::default().has_recovered(&DigestEntry::of(&incident)));
     let change = Change::Resolved;
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
-    let text = Message::with(&notification, &Context::default()).plain(4_000);
+    let text = Message::of(&notification).plain(4_000);
     assert!(
         text.contains("without a recovery): the slower timing"),
         "{text}"
@@ -180,10 +180,10 @@ fn a_regional_message_names_both_sides_the_phase_and_the_trace() {
         };
         let notification = Notification::new("id", 0, event);
         let state = crate::ChannelState::default();
-        let body = crate::channels::webhook::body(&notification, &context, &state);
+        let body = crate::channels::webhook::body(&with(&notification, &context), &state);
         assert!(body.contains(&format!(r#""place":"{place}""#)), "{body}");
 
-        let message = Message::with(&notification, &context);
+        let message = Message::of(&with(&notification, &context));
         let facts = message.facts.iter();
         let text = String::from_iter(facts.map(|(label, text)| format!("{label}: {text}\n")));
         for part in expected
@@ -223,7 +223,7 @@ fn an_ended_login_links_to_its_renewal_until_it_is_resolved() {
         notification.link = Some("https://mesh.example/p/ui/incidents/1".into());
 
         assert_eq!(
-            Message::with(&notification, &facts).url("Log in again"),
+            Message::of(&with(&notification, &facts)).url("Log in again"),
             expected
         );
     }
@@ -233,13 +233,22 @@ fn an_ended_login_links_to_its_renewal_until_it_is_resolved() {
 fn report(change: Change, incident: Incident, context: &Context) -> (Message, serde_json::Value) {
     let incident = Box::new(incident);
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
-    let body =
-        crate::channels::webhook::body(&notification, context, &crate::ChannelState::default());
+    let body = crate::channels::webhook::body(
+        &with(&notification, context),
+        &crate::ChannelState::default(),
+    );
     let body: serde_json::Value = serde_json::from_str(&body).unwrap();
     (
-        Message::with(&notification, context),
+        Message::of(&with(&notification, context)),
         body["data"]["resolution"].clone(),
     )
+}
+
+fn with(notification: &Notification, context: &Context) -> Notification {
+    Notification {
+        context: context.clone(),
+        ..notification.clone()
+    }
 }
 
 fn context(fields: serde_json::Value) -> Context {
@@ -433,9 +442,9 @@ fn only_a_short_message_omits_a_trace_that_explains_nothing() {
             ..Context::default()
         };
         let has_trace = |message: Message| message.facts.iter().any(|(label, _)| label == "Trace");
-        assert!(has_trace(Message::with(&notification, &context)));
+        assert!(has_trace(Message::of(&with(&notification, &context))));
         assert_eq!(
-            has_trace(Message::current(&notification, &context)),
+            has_trace(Message::current(&with(&notification, &context))),
             !is_trace_irrelevant
         );
     }

@@ -31,12 +31,12 @@ pub fn acknowledgeable(outbox: &Outbox, dispatch: &Dispatch) -> Option<(u64, Tim
 
 /// Adds the link to the message of one attempt.
 pub fn add_ack_link(dispatch: &mut Dispatch, link: String) {
-    Arc::make_mut(&mut dispatch.context).ack_link = Some(link);
+    Arc::make_mut(&mut dispatch.notification).context.ack_link = Some(link);
 }
 
 /// Sets the zone of the times in the message of one attempt.
 pub fn set_time_zone(dispatch: &mut Dispatch, zone: &str) {
-    Arc::make_mut(&mut dispatch.context).time_zone = Some(zone.to_owned());
+    Arc::make_mut(&mut dispatch.notification).context.time_zone = Some(zone.to_owned());
 }
 
 /// Adds the current display names of an incident's monitors to the message of one attempt.
@@ -46,7 +46,10 @@ pub fn add_display_names(dispatch: &mut Dispatch, display_name: impl Fn(&str) ->
             .monitors
             .iter()
             .filter_map(|it| Some((it.clone(), display_name(it)?)));
-        Arc::make_mut(&mut dispatch.context).display_names = names.collect();
+        let names = names.collect();
+        Arc::make_mut(&mut dispatch.notification)
+            .context
+            .display_names = names;
     }
 }
 

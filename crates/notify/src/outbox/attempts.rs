@@ -13,7 +13,6 @@ use super::queue::version;
 use super::routing::incident_channels;
 use super::storage::Key;
 use super::{Ms, Outbox, duration_ms};
-use crate::context::Context;
 use crate::destination::Move;
 use crate::outcome::MAX_RETRY_AFTER;
 use crate::{Attempt, ChannelState, Event, Notification, Outcome, retry_delay};
@@ -28,7 +27,6 @@ pub struct Dispatch {
     pub notification: Arc<Notification>,
     /// The service's identifiers for the earlier messages about the same incident.
     pub state: ChannelState,
-    pub(crate) context: Arc<Context>,
     sequence: u64,
     /// The key of the queue.
     queue: String,
@@ -83,17 +81,16 @@ impl Outbox {
                 if let Some(thread) = tracked.and_then(|it| it.threads.get_mut(name)) {
                     state.clone_from(&thread.state);
                     // After a restart, the stored message shows that its page may have arrived.
-                    if !record.is_resend && !message.context.is_quiet {
+                    if !record.is_resend && !message.notification.context.is_quiet {
                         thread.state.pages.held.insert(record.page);
                     }
                 }
                 state.pages.current = record.page;
-                state.is_quiet = message.context.is_quiet;
+                state.is_quiet = message.notification.context.is_quiet;
                 dispatches.push(Dispatch {
                     channel: Arc::clone(&queue.channel),
                     notification: Arc::clone(&message.notification),
                     state,
-                    context: Arc::clone(&message.context),
                     sequence,
                     queue: name.clone(),
                 });
@@ -231,7 +228,6 @@ impl Outbox {
             channel,
             notification: Arc::new(notification),
             state: ChannelState::default(),
-            context: Arc::default(),
             sequence,
             queue: name.to_owned(),
         })

@@ -11,7 +11,6 @@ use super::content::Content;
 use super::storage::Key;
 use super::{Ms, Outbox};
 use crate::backlog::AT_ONCE;
-use crate::context::Context;
 use crate::state::Page;
 use crate::{Change, ChannelState, Event, Notification};
 
@@ -69,7 +68,6 @@ impl Record {
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) notification: Arc<Notification>,
-    pub(super) context: Arc<Context>,
     /// Whether the service may have received the message.
     pub(super) may_have_arrived: bool,
     /// The recipients that the message has reached. For a message that is not about one incident,
@@ -81,7 +79,6 @@ pub(super) struct Message {
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) notification: Notification,
-    pub(super) context: Context,
     stream: String,
     pub(super) once: Option<String>,
     pub(super) covers: Vec<u64>,
@@ -96,7 +93,6 @@ impl Draft {
         notification.link = link;
         Self {
             notification,
-            context: Context::default(),
             stream: stream.to_owned(),
             once: None,
             covers: Vec::new(),
@@ -225,12 +221,13 @@ impl Outbox {
         let link = self.link(&format!("/incidents/{id}"));
         let incident = Box::new(incident);
         let event = Event::Incident { change, incident };
+        let mut draft = Draft::new(&incident_stream(id), event, link, at);
+        draft.notification.context = context;
         Draft {
-            context,
             incident: Some(id),
             page,
             covers: vec![id],
-            ..Draft::new(&incident_stream(id), event, link, at)
+            ..draft
         }
     }
 
@@ -295,7 +292,7 @@ impl Outbox {
             event: draft.notification.event.name().to_owned(),
             incident: draft.incident,
             summary: model::text::line(
-                &crate::message::Message::with(&draft.notification, &draft.context).headline,
+                &crate::message::Message::of(&draft.notification).headline,
                 MAX_SUMMARY,
             ),
             state: DeliveryState::Pending.into(),
@@ -324,7 +321,6 @@ impl Outbox {
         self.insert_record(sequence, record);
         let message = Message {
             notification: Arc::new(draft.notification),
-            context: Arc::new(draft.context),
             may_have_arrived: false,
             state: ChannelState::default(),
         };

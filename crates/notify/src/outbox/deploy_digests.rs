@@ -45,7 +45,7 @@ impl Outbox {
         if earlier.len() + 1 < MIN_DEPLOYS {
             return;
         }
-        draft.context.earlier_deploys = earlier.into_iter().rev().cloned().collect();
+        draft.notification.context.earlier_deploys = earlier.into_iter().rev().cloned().collect();
         let notification = &mut draft.notification;
         (notification.owner, notification.runbook) = (None, None);
         notification.link = self.link("");
@@ -64,6 +64,7 @@ impl Outbox {
             .get(&sequence)
             .filter(|it| !it.may_have_arrived)?;
         let deploys = message
+            .notification
             .context
             .earlier_deploys
             .iter()

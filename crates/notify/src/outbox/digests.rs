@@ -87,7 +87,7 @@ impl Outbox {
                 let event = Event::Digest { incidents, total };
                 let mut draft = Draft::new("digest", event, self.link("/incidents"), now);
                 draft.covers = covers;
-                draft.context.recovered = Some(recovered);
+                draft.notification.context.recovered = Some(recovered);
                 self.enqueue(&channel, draft, now);
             }
         }

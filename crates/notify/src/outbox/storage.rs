@@ -15,7 +15,6 @@ use super::moves::channel_name;
 use super::queue::{Health, Queue};
 use super::routing::earliest;
 use super::{Ms, Outbox, duration_ms};
-use crate::context::Context;
 use crate::outcome::MAX_RETRY_AFTER;
 use crate::{ChannelState, Notification};
 
@@ -83,15 +82,6 @@ impl StoredQueue {
     }
 }
 
-/// A stored message. A release that does not know the context ignores its fields.
-#[derive(Serialize)]
-struct StoredMessage<'a> {
-    #[serde(flatten)]
-    notification: &'a Notification,
-    #[serde(flatten)]
-    context: &'a Context,
-}
-
 /// Identifies a stored value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
@@ -115,11 +105,8 @@ impl Outbox {
         let writes = keys.map(|key| match key {
             Key::Record(at) => write(Table::Records, padded(at), self.records.get(&at)),
             Key::Message(at) => {
-                let message = self.messages.get(&at).map(|it| StoredMessage {
-                    notification: &it.notification,
-                    context: &it.context,
-                });
-                write(Table::Messages, padded(at), message.as_ref())
+                let message = self.messages.get(&at).map(|message| &*message.notification);
+                write(Table::Messages, padded(at), message)
             }
             Key::Incident(id) => write(Table::Incidents, padded(id), self.tracked.get(&id)),
             Key::Channel(name) => {
@@ -155,11 +142,7 @@ impl Outbox {
                 self.insert_record(number()?, serde_json::from_slice(value)?);
             }
             Table::Messages => match serde_json::from_slice(value) {
-                Ok(notification) => {
-                    // An unreadable context must not cancel a page.
-                    let context = serde_json::from_slice(value).unwrap_or_default();
-                    self.restore_message(number()?, notification, context, now);
-                }
+                Ok(notification) => self.restore_message(number()?, notification, now),
                 Err(error) => {
                     self.finish(number()?, DeliveryState::Cancelled, now);
                     return Err(error);
@@ -174,20 +157,13 @@ impl Outbox {
         Ok(())
     }
 
-    fn restore_message(
-        &mut self,
-        sequence: u64,
-        notification: Notification,
-        context: Context,
-        now: Ms,
-    ) {
+    fn restore_message(&mut self, sequence: u64, notification: Notification, now: Ms) {
         if !self.records.contains_key(&sequence) {
             self.dirty.insert(Key::Message(sequence));
             return;
         }
         let message = Message {
             notification: Arc::new(notification),
-            context: Arc::new(context),
             // The previous process may have been stopped during an attempt.
             may_have_arrived: true,
             state: ChannelState::default(),
@@ -243,7 +219,7 @@ impl Outbox {
                 .filter(|it| it.delivery.incident.is_some());
             if let Some(record) = record
                 && let Some(message) = self.messages.get(sequence)
-                && !message.context.is_quiet
+                && !message.notification.context.is_quiet
                 && (record.delivery.state == DeliveryState::Pending || record.failures > 0)
                 && let Some(thread) = tracked.threads.get_mut(record.queue())
             {

@@ -40,7 +40,6 @@ struct Request {
     channel: String,
     at: Ms,
     notification: Arc<Notification>,
-    context: Arc<crate::context::Context>,
     is_accepted: bool,
 }
 
@@ -272,7 +271,6 @@ impl World {
                 channel,
                 at: self.now,
                 notification: Arc::clone(&dispatch.notification),
-                context: Arc::clone(&dispatch.context),
                 is_accepted: attempt.outcome.is_success(),
             });
             self.outbox.handle_attempt(dispatch, attempt, 0.0, self.now);

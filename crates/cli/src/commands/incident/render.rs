@@ -7,11 +7,11 @@ use api_types::gitops::GitOpsState;
 use api_types::incidents::{
     Incident, IncidentList, IncidentMember, IncidentSeverity, TimelineEntry, TimelineEvent,
 };
-use api_types::member_facts::MemberFacts;
 use api_types::{
     Time, course, ended_at, has_ended_without_recovery, highest_severity, recovered_at,
     with_note_numbers,
 };
+use assessment::Selection;
 use model::short_duration;
 
 use crate::table::{age, columns, join, plural, prose, seconds, table, text};
@@ -176,7 +176,7 @@ fn facts(detail: &IncidentDetail) -> String {
         ("Owner", distinct(|member| member.owner.as_ref())),
         ("Runbook", distinct(|member| member.runbook.as_ref())),
     ];
-    let lead = MemberFacts::of_lead(incident, &detail.facts);
+    let lead = Selection::all(incident).lead_facts(&detail.facts);
     let course = course(incident, lead, seconds);
     let course = course
         .into_iter()

@@ -97,7 +97,7 @@ impl<'a, T: DeserializeOwned> Rows<'a, T> {
     /// Returns the next ID and row, or `None` after the last.
     pub(crate) async fn next(&mut self) -> Result<Option<(String, T)>, StoreError> {
         while let Some((id, bytes)) = self.entries.next().await? {
-            if let Some(row) = self.table.decode(&id, &bytes)? {
+            if let Some(row) = self.table.decode(&id, &bytes) {
                 return Ok(Some((id, row)));
             }
         }

@@ -37,18 +37,16 @@ impl Stored {
         let stored = rows
             .zip(&names)
             .map(|((((monitor, options), ownership), mark), name)| {
-                let ownership = ownership
-                    .map(|row| OWNERSHIP.decode(name, &row))
-                    .transpose()?;
-                Ok(Self {
+                let ownership = ownership.map(|row| OWNERSHIP.decode(name, &row));
+                Self {
                     monitor,
                     unreadable_options: options.filter(|row| !are_options_readable(row)),
                     is_ownership_unreadable: ownership == Some(None),
                     ownership: ownership.flatten().unwrap_or_default(),
                     is_from_file: mark.is_some(),
-                })
+                }
             });
-        stored.collect()
+        Ok(stored.collect())
     }
 
     pub(super) fn definition(&self) -> Option<&MonitorDefinition> {

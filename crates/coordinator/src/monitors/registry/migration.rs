@@ -10,7 +10,7 @@ use crate::credentials::auth_check::KeptResults;
 use crate::scheduling::assignment::{BATCH_SIZE, PAGE_SIZE};
 
 /// The finished migrations, by name. Older releases ignore these rows.
-const MIGRATIONS: Table<bool> = Table::named("migrations", OnCorrupt::Skip);
+pub(crate) const MIGRATIONS: Table<bool> = Table::named("migrations", OnCorrupt::Skip);
 const DEFAULT_TIMEOUTS: &str = "default-timeouts";
 
 impl Registry {

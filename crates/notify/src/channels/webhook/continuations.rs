@@ -9,7 +9,6 @@ use api_types::incidents::{Incident, IncidentMember};
 use serde_json::{Value, json};
 
 use super::{MAX_BODY_BYTES, body, shorten};
-use crate::context::Context;
 use crate::notification::{Change, Notification};
 use crate::state::{ChannelState, hash};
 
@@ -33,15 +32,11 @@ impl Part {
 }
 
 /// Returns the requests that a delivery still needs, and removes outdated hashes from `state`.
-pub(crate) fn parts(
-    notification: &Notification,
-    context: &Context,
-    state: &mut ChannelState,
-) -> Vec<Part> {
+pub(crate) fn parts(notification: &Notification, state: &mut ChannelState) -> Vec<Part> {
     let id = notification.header_id();
     let mut main = Part {
         id: id.clone(),
-        body: body(notification, context, state),
+        body: body(notification, state),
         announces: Vec::new(),
     };
     let message: Value = serde_json::from_str(&main.body).unwrap_or_default();

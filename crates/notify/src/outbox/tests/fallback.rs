@@ -44,10 +44,10 @@ fn each_member_is_decided_alone_and_the_alert_names_the_unmatched() {
 
     let [pager, chat] = ["pagerduty", "slack"].map(|channel| world.accepted(channel)[0].clone());
     assert_eq!(pager.incident().monitors, ["shop"]);
-    assert!(pager.context.unmatched.is_empty());
+    assert!(pager.notification.context.unmatched.is_empty());
     assert_eq!(chat.incident().monitors, ["docs"]);
     let spec = &world.resources.channels["slack"].spec;
-    let message = crate::message::Message::for_channel(spec, &chat.notification, &chat.context);
+    let message = crate::message::Message::for_channel(spec, &chat.notification);
     let text = message.plain(usize::MAX);
     assert!(text.contains("no route matched docs"), "{text}");
 

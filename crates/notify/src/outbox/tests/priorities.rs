@@ -113,7 +113,7 @@ fn waiting_deploys_share_digests_that_name_each_of_them() {
     assert_eq!(world.log("teams")[4], "opened@14");
     world.restart();
     world.run(60);
-    let text = |it: &Request| Message::with(&it.notification, &it.context).plain(4000);
+    let text = |it: &Request| Message::of(&it.notification).plain(4000);
     let cards = Vec::from_iter(world.accepted("teams").into_iter().map(text));
     assert_eq!(cards.len(), 8, "{cards:#?}");
     for id in 10..50 {
