@@ -8,7 +8,8 @@ use verdict::Symptom;
 use crate::place::uplink_agent;
 use crate::state::{address_symptom, is_path};
 
-/// What a problem of a monitor is about. It refines [`IncidentKind`], which cannot gain variants.
+/// What a problem of a monitor is about. It refines [`IncidentKind`], whose values are part of the API and
+/// of routes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Concern {
     /// The verdict of its probes.

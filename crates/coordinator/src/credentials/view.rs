@@ -37,7 +37,7 @@ pub(crate) struct Expiry {
     pub(crate) of: ExpirySource,
 }
 
-/// What expires. The API's type for this cannot gain a variant.
+/// What expires. The API has no value for a login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExpirySource {
     Declared,

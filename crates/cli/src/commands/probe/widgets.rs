@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::baseline::record_violation;
 
-/// [`CheckId`] cannot gain a variant, so a broken widget violates the check of results.
+/// The check that a broken widget violates. The manual names it, so users may have set its severity.
 const CHECK: CheckId = CheckId::ResSchema;
 
 /// Returns whether a tool names a widget.

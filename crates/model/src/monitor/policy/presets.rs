@@ -1,6 +1,6 @@
 //! Reads a policy as users write it.
 //!
-//! [`Preset`] cannot grow, and earlier releases reject an unknown name in a stored monitor. The
+//! A replica of 0.10.0 rejects a stored monitor with a [`Preset`] that it does not know. The
 //! preset `patient` therefore exists only in input, and becomes a `span`.
 
 use std::borrow::Cow;

@@ -1,7 +1,6 @@
 //! Settings that are carried inside a mail server's URL.
 //!
-//! The spec types cannot gain fields, because an older replica rejects a stored spec with an unknown
-//! field. A mail URL is also a secret as a whole, so its parameters are encrypted and write-only.
+//! A mail URL is a secret as a whole, so its parameters are encrypted and write-only.
 
 use model::monitor::Secret;
 use url::Url;
