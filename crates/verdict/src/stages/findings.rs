@@ -118,49 +118,16 @@ impl Findings {
 
     /// Returns the finding for a symptom. The agents in `explained` have an earlier symptom.
     fn next(&mut self, view: &View, symptom: Symptom, explained: AgentSet) -> Option<Finding> {
-        let before = self.list.get(symptom);
-        let known = before.map_or_else(
-            || inherited(view, symptom),
-            |finding| agents_of(view, finding),
-        );
-        // Loss spares many probes, so an agent leaves only when it is clearly normal.
-        let abnormal = if symptom == Symptom::Loss {
-            with(view, Measure::Loss, Trend::Fading) | !normal(view, Measure::Loss)
-        } else {
-            with(view, measure(symptom), Trend::Rising)
+        let known = match self.list.get(symptom) {
+            Some(finding) => agents_of(view, finding),
+            None => inherited(view, symptom),
         };
-        let staying = known & present(view) & abnormal;
-        let shrinking_since = self.shrinking_since[symptom as usize].take();
-        let new = newly_affected(view, symptom, explained).without(known);
-        let agents = if !new.is_empty() {
-            // A fault that has moved leaves its former place at once.
-            let affected =
-                new | staying.without(view.paths_where(|path| path.is_easing(measure(symptom))));
-            affected | likely(view, symptom, affected)
-        } else if staying.overlaps(with(view, measure(symptom), Trend::Fading)) {
-            let since = (staying != known).then(|| shrinking_since.unwrap_or(view.now));
-            self.shrinking_since[symptom as usize] = since;
-            // A smaller place is no news while the remaining agents recover too.
-            let continues = staying.overlaps(with(view, measure(symptom), Trend::Established));
-            if continues && since.is_some_and(|since| view.now >= since + SHRINK_DELAY) {
-                staying
-            } else {
-                known
-            }
-        } else {
-            if !(known
-                & present(view)
-                & view.paths_where(|path| path.is_as_before(measure(symptom))))
-            .is_empty()
-                && !self.list.recovered.contains(&symptom)
-            {
-                self.list.recovered.push(symptom);
-            }
+        let Some(agents) = self.next_agents(view, symptom, known, explained) else {
+            self.record_recovery(view, symptom, known);
             return None;
         };
-        let continued = before.filter(|_| agents.overlaps(known));
-        let is_harmful = continued.is_some_and(|finding| finding.is_harmful)
-            || is_harmful(view, symptom, agents);
+
+        let continued = self.list.get(symptom).filter(|_| agents.overlaps(known));
         let mut finding = match continued {
             Some(same) if agents == known && same.agents.len() == known.len() as usize => {
                 same.clone()
@@ -168,14 +135,9 @@ impl Findings {
             _ => {
                 let since =
                     continued.map_or_else(|| onset(view, symptom, agents), |finding| finding.since);
-                // The place of a loss takes more probes to show than the loss itself.
-                let undecided =
-                    live(view, symptom).without(agents) & with(view, Measure::Loss, Trend::Unclear);
                 if symptom == Symptom::Loss
                     && known.is_empty()
-                    && !undecided.is_empty()
-                    && view.now
-                        < since + MIN_DURATION.min(MIN_LOSS_WINDOW * 3 / 4 * view.policy.interval)
+                    && awaits_place_of_loss(view, agents, since)
                 {
                     return None;
                 }
@@ -188,9 +150,67 @@ impl Findings {
                 )
             }
         };
-        finding.is_harmful = is_harmful;
+        finding.is_harmful = continued.is_some_and(|finding| finding.is_harmful)
+            || is_harmful(view, symptom, agents);
         Some(finding)
     }
+
+    /// Returns the agents that a symptom's finding lists after `known`, or `None` if it needs no finding.
+    fn next_agents(
+        &mut self,
+        view: &View,
+        symptom: Symptom,
+        known: AgentSet,
+        explained: AgentSet,
+    ) -> Option<AgentSet> {
+        let measure = measure(symptom);
+        let shrinking_since = self.shrinking_since[symptom as usize].take();
+        let staying = known & present(view) & still_abnormal(view, symptom);
+        let new = newly_affected(view, symptom, explained).without(known);
+        if !new.is_empty() {
+            // A fault that has moved leaves its former place at once.
+            let affected = new | staying.without(view.paths_where(|path| path.is_easing(measure)));
+            return Some(affected | likely(view, symptom, affected));
+        }
+        if !staying.overlaps(with(view, measure, Trend::Fading)) {
+            return None;
+        }
+        if staying == known {
+            return Some(known);
+        }
+
+        let since = shrinking_since.unwrap_or(view.now);
+        self.shrinking_since[symptom as usize] = Some(since);
+        // A smaller place is no news while the remaining agents recover too.
+        let continues = staying.overlaps(with(view, measure, Trend::Established));
+        let is_due = view.now >= since + SHRINK_DELAY;
+        Some(if continues && is_due { staying } else { known })
+    }
+
+    /// Records that a symptom has recovered, if one of the `known` agents measures what it did before.
+    fn record_recovery(&mut self, view: &View, symptom: Symptom, known: AgentSet) {
+        let restored = view.paths_where(|path| path.is_as_before(measure(symptom)));
+        if restored.overlaps(known & present(view)) && !self.list.recovered.contains(&symptom) {
+            self.list.recovered.push(symptom);
+        }
+    }
+}
+
+/// Returns the agents that may stay in a symptom's finding.
+fn still_abnormal(view: &View, symptom: Symptom) -> AgentSet {
+    // Loss spares many probes, so an agent leaves only when it is clearly normal.
+    if symptom == Symptom::Loss {
+        with(view, Measure::Loss, Trend::Fading) | !normal(view, Measure::Loss)
+    } else {
+        with(view, measure(symptom), Trend::Rising)
+    }
+}
+
+/// Returns whether further agents may yet join a new loss. Its place takes more probes to show than the loss itself.
+fn awaits_place_of_loss(view: &View, agents: AgentSet, since: Ms) -> bool {
+    let others = live(view, Symptom::Loss).without(agents);
+    let wait = MIN_DURATION.min(MIN_LOSS_WINDOW * 3 / 4 * view.policy.interval);
+    others.overlaps(with(view, Measure::Loss, Trend::Unclear)) && view.now < since + wait
 }
 
 /// Returns the affected agents of a finding that are still in the panel.

@@ -133,7 +133,7 @@ impl Confirmations {
             Extent::Brief => self.request(view, index, depth),
             // A server that hangs gets no calls, and the usual confirmations are looking at it.
             Extent::Complete if with_calls && depth == Depth::Listing => return None,
-            // A recheck is no confirmation of a fault, so a missing result must not make an agent overdue.
+            // A recheck does not confirm a fault, so an agent is not overdue if its result is missing.
             Extent::Complete => {
                 let ask = self.charge(view, index, depth);
                 self.complete_queue.push(ask);
