@@ -7,21 +7,15 @@ set -euo pipefail
 revision=$(git rev-parse --verify --short=12 "$1^{commit}")
 kills=$2 monitors=$3
 dir=${MIXED_DIR:-$HOME/.cache/parallax/mixed}
-source=$dir/source target=$dir/target
+old=${RELEASES_DIR:-$HOME/.cache/parallax/releases}/$revision
 
 mkdir -p "$dir"
-git worktree prune
-if [ ! -e "$source" ]; then
-  git worktree add --quiet --detach "$source" "$revision"
-fi
-git -C "$source" checkout --quiet --detach "$revision"
-# Every revision has the `ci` profile.
-(cd "$source" && CARGO_TARGET_DIR=$target $CARGO build --locked --workspace --profile ci \
-  --bin parallax-agent --bin parallax-coordinator)
+"$(dirname "$0")/compare/build-release.sh" "$revision" "$old"
+git show "$revision:docs/openapi.json" > "$dir/openapi.json"
 
 echo "agents from revision $revision"
-PARALLAX_AGENT_BIN=$target/ci/parallax-agent \
+PARALLAX_AGENT_BIN=$old/parallax-agent \
   "$BIN/kill-cycles" "$dir/$revision-agent" "$kills" "$monitors"
 echo "coordinator from revision $revision"
-PARALLAX_COORDINATOR_BIN=$target/ci/parallax-coordinator PARALLAX_OPENAPI=$source/docs/openapi.json \
+PARALLAX_COORDINATOR_BIN=$old/parallax-coordinator PARALLAX_OPENAPI=$dir/openapi.json \
   "$BIN/kill-cycles" "$dir/$revision-coordinator" "$kills" "$monitors"

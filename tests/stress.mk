@@ -47,12 +47,12 @@ kill-cycles: build
 	$(BUILD_SCENARIO) kill-cycles
 	@$(BIN)/kill-cycles $(KILL_DIR) $(KILL_CYCLES) $(KILL_MONITORS)
 
-# The build of REVISION is cached in MIXED_DIR.
+# The build of REVISION is cached, and shared with `make compare`.
 REVISION ?= HEAD~1
 MIXED_KILLS ?= 20
 mixed: build
 	$(BUILD_SCENARIO) kill-cycles
-	@CARGO="$(CARGO)" BIN=$(BIN) tests/mixed.sh $(REVISION) $(MIXED_KILLS) $(KILL_MONITORS)
+	@RELEASES_DIR=$(CACHE)/releases BIN=$(BIN) tests/mixed.sh $(REVISION) $(MIXED_KILLS) $(KILL_MONITORS)
 
 # Continues until CLUSTER_DIR/ledger.jsonl has CLUSTER_RUNS passed runs of each fault.
 CLUSTER_DIR ?= $(CACHE)/cluster-faults
