@@ -43,6 +43,11 @@ const EVIDENCE: &str = "message evidence {
   } } }
   optional binary detail (UTF8);
   optional binary trace_id (UTF8);
+  optional group failure {
+    optional binary finding (UTF8);
+    optional binary quote (UTF8);
+    optional group call { optional int64 number; optional int64 count; }
+  }
 }";
 
 /// Parquet schema for `--of minutes`, `hours` and `days`. Field names match the API.
