@@ -24,16 +24,7 @@ fn stored_form(write: &Write) -> String {
         Write::Header { header, is_changed } => json!([header, is_changed]),
         Write::Member(id, name, member) => json!([id, name, member]),
         Write::Entry(id, number, entry) => json!([id, number, entry]),
-        Write::Track(subject, track) => {
-            let mut track = json!(track);
-            // The member's row has the plural once the problem opens an incident.
-            if let Some(condition) = track.pointer_mut("/Pending/observation/signal/Failing") {
-                condition
-                    .as_object_mut()
-                    .and_then(|fields| fields.remove("plural"));
-            }
-            json!([subject, track])
-        }
+        Write::Track(subject, track) => json!([subject, track]),
     };
     row.to_string()
 }
