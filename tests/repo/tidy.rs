@@ -23,7 +23,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("incident", &["model", "api-types", "assessment"]),
     ("slo", &["model", "resource", "api-types", "assessment"]),
     ("deploy-gate", &["model", "api-types", "assessment"]),
-    ("pages", &["model", "resource", "api-types"]),
+    ("pages", &["model", "resource", "api-types", "assessment"]),
     (
         "status-page",
         &["model", "resource", "api-types", "verdict", "record"],
@@ -152,6 +152,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "model",
             "resource",
             "api-types",
+            "assessment",
             "mcp",
             "probe",
             "contract",

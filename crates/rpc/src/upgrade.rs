@@ -259,6 +259,7 @@ mod tests {
             let [mut reported, mut today] = [probe("", http_status), probe("", http_status)];
             outcome_into(&failed(RateLimited), &mut reported);
             outcome_into(&failed(expected), &mut today);
+            today.detail.as_mut().unwrap().failure = Some(Box::default());
             assert_eq!(stored(reported), today, "{http_status}");
             assert_eq!(outcome_from(&today).unwrap().reason(), Some(expected));
         }

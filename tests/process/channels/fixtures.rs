@@ -124,7 +124,9 @@ Runbook: https://wiki.example.com/docs
 Details: https://mesh.example.com/incidents/42";
 
 pub(super) fn opened() -> Notification {
-    about(Change::Opened, outage())
+    let mut stored = json!(about(Change::Opened, outage()));
+    stored["facts"] = json!({ "docs": { "witnesses": { "failing": 4, "total": 4 } } });
+    serde_json::from_value(stored).unwrap()
 }
 
 pub(super) fn test() -> Notification {

@@ -23,9 +23,9 @@ fn issuer_down() -> Credential {
     }
 }
 
-fn observe(change: VerdictChange, access: &Access) -> [crate::Observation; 2] {
+fn observe(change: VerdictChange, access: &Access) -> [crate::Update; 2] {
     let assessment = change.assess().with_access(access);
-    crate::updates(change, assessment, Some("returned 500")).map(|update| update.observation)
+    crate::updates(change, assessment, Some("returned 500"))
 }
 
 fn lockout(access: &Access, verdict: Verdict, reason: Option<&str>) -> Option<Lockout> {
@@ -37,7 +37,7 @@ fn lockout(access: &Access, verdict: Verdict, reason: Option<&str>) -> Option<Lo
 impl World {
     fn set_with(&mut self, change: VerdictChange, access: &Access) {
         let [seen, _] = observe(change, access);
-        self.engine.handle(seen.into(), self.now());
+        self.engine.handle(seen, self.now());
         self.commit();
         self.restart();
     }
@@ -47,7 +47,7 @@ impl World {
         let (now, troubled) = (self.now(), troubled.iter().map(ToString::to_string));
         let is_due = self.engine.under_review(troubled.collect(), now) == ["a"];
         let [seen, _] = observe(change.clone(), access);
-        let is_news = is_due && self.engine.review_access(seen.into(), now);
+        let is_news = is_due && self.engine.review_access(seen, now);
         self.commit();
         self.restart();
         is_news

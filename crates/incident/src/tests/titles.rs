@@ -132,13 +132,11 @@ fn share(assessment: &Assessment, alter: impl Fn(&mut Update)) -> World {
     world
 }
 
-/// Returns the title after the rows have been stored, without the field `omitted`.
-fn stored_title(world: &World, omitted: &str) -> String {
+/// Returns the title after the rows have been stored.
+fn stored_title(world: &World) -> String {
     let mut record = world.rows.record(1);
     for member in record.members.values_mut() {
-        let mut row = serde_json::json!(member);
-        row.as_object_mut().unwrap().remove(omitted);
-        *member = serde_json::from_value(row).unwrap();
+        *member = serde_json::from_value(serde_json::json!(member)).unwrap();
     }
     record.render(|_| true).title
 }
@@ -157,30 +155,22 @@ fn every_headline_agrees_with_two_monitors() {
         let singular = assessment.headline("eu", Number::Singular);
         assert_eq!(incident.members[1].title, format!("b {singular}"));
 
-        assert_eq!(stored_title(&world, ""), title);
-        assert_eq!(stored_title(&world, "plurals"), title, "a row of 0.9.0");
+        assert_eq!(stored_title(&world), title);
     }
 }
 
 #[test]
-fn a_headline_with_an_unknown_verb_names_one_monitor() {
+fn a_headline_without_a_plural_names_one_monitor() {
     let titles = [
-        (
-            "has a change to its tool list",
-            "a and b have a change to their tool list",
-        ),
-        (
-            "drops requests",
-            "a drops requests, and 1 more monitor is affected",
-        ),
+        (Some("drop requests"), "a and b drop requests"),
+        (None, "a drops requests, and 1 more monitor is affected"),
     ];
-    for (headline, title) in titles {
+    for (plural, title) in titles {
         let world = share(&problems()[0].0, |update| {
-            let mut observation = update.observation.clone();
-            if let crate::Signal::Failing(condition) = &mut observation.signal {
-                headline.clone_into(&mut condition.details.headline);
+            if let crate::Signal::Failing(condition) = &mut update.observation.signal {
+                "drops requests".clone_into(&mut condition.details.headline);
+                condition.plural = plural.map(str::to_owned);
             }
-            *update = observation.into();
         });
         assert_eq!(world.incident(1).title, title);
     }

@@ -22,23 +22,26 @@ fn incident(reason: &str, summary: &str) -> Incident {
     .unwrap()
 }
 
-/// Returns the first message about `incident`, which has a failure with status 500 and `excerpt`.
+/// Returns the facts of an outage that three agents see.
+fn outage_facts() -> serde_json::Value {
+    json!({ "docs": { "witnesses": { "failing": 3, "total": 3 } } })
+}
+
 fn opening(incident: Incident, excerpt: &str) -> Message {
+    opening_with(incident, excerpt, &outage_facts())
+}
+
+/// Returns the first message about `incident`, which has a failure with status 500 and `excerpt`.
+fn opening_with(incident: Incident, excerpt: &str, facts: &serde_json::Value) -> Message {
     let mut failure = IncidentFailure::new("docs", Time::default(), Step::Ping, Reason::Server5xx);
     (failure.http_status, failure.request_id) = (Some(500), Some("7f3a".to_owned()));
     failure.trace_id = Some("0af7".to_owned());
     excerpt.clone_into(&mut failure.excerpt);
     failure.detail = "an empty body".to_owned();
-    let failures = vec![failure];
+    let context = context(json!({ "failures": [failure], "facts": facts }));
     let (change, incident) = (Change::Opened, Box::new(incident));
     let notification = Notification::new("id", 0, Event::Incident { change, incident });
-    Message::of(&with(
-        &notification,
-        &Context {
-            failures,
-            ..Context::default()
-        },
-    ))
+    Message::of(&with(&notification, &context))
 }
 
 #[test]
@@ -95,7 +98,8 @@ fn a_path_warning_has_its_figures_and_blames_no_deploy() {
         slow.scope = Some("region:eu".to_owned());
         let deploy = json!({ "id": 1, "monitor": "docs", "kind": "deploy", "at": slow.since });
         slow.deploy = serde_json::from_value(deploy).unwrap();
-        let text = opening(slow, "no slots").plain(4_000);
+        let facts = json!({ "docs": { "remark": slow.summary } });
+        let text = opening_with(slow, "no slots", &facts).plain(4_000);
         assert!(
             text.contains("420 ms") && text.contains("network path"),
             "{text}"
@@ -372,7 +376,8 @@ fn an_outage_names_its_address_and_counts_each_error() {
     }))
     .unwrap();
 
-    let context = context(json!({ "failures": failures })).confined_to(&outage);
+    let mut context = context(json!({ "failures": failures })).confined_to(&outage);
+    context.facts = serde_json::from_value(outage_facts()).unwrap();
     let text = report(Change::Opened, outage, &context).0.plain(4_000);
     for part in [
         "Address: 192.0.2.7 (from eu)",

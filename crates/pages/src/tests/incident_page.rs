@@ -70,7 +70,13 @@ fn banner_counts_each_error() {
     witnesses[1].reason = Some(Reason::TcpRefused.into());
 
     let failure = IncidentFailure::new("docs", incident.since, Step::Ping, Reason::Server5xx);
-    let html = render(&incident, &[failure]);
+    let facts = serde_json::json!({ "docs": { "witnesses": { "failing": 2, "total": 2 } } });
+    let html = IncidentPage {
+        failures: &[failure],
+        facts: &serde_json::from_value(facts).unwrap(),
+        ..blank::incident(frame(ALL_SCOPES), &incident)
+    }
+    .to_string();
     assert!(html.contains("connection refused for 1 agent"), "{html}");
 }
 

@@ -52,6 +52,26 @@ async fn member_gets_the_facts_in_its_sentences() {
     assert_eq!(member["facts"], json!({ "present": facts, "worst": facts }));
 }
 
+#[test]
+fn old_headlines_get_their_plurals() {
+    for (headline, plural) in [
+        ("is down in eu", Some("are down in eu")),
+        (
+            "has a change to its tool list",
+            Some("have a change to their tool list"),
+        ),
+        (
+            "needs access for its probes",
+            Some("need access for their probes"),
+        ),
+        ("no longer resolves in eu", Some("no longer resolve in eu")),
+        ("drops requests", None),
+    ] {
+        let found = super::sentences::plural(&json!(headline));
+        assert_eq!(found.as_deref(), plural);
+    }
+}
+
 #[tokio::test]
 async fn member_joins_after_the_notes_that_were_written_without_it() {
     let entry = |at: u64, event: &str, monitor: Option<&str>| json!({ "at": at, "event": event, "monitor": monitor });
