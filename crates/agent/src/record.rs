@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::report::Tls;
-use model::{Outcome, Report, Step, TraceId};
+use model::{Report, Step, TraceId};
 use probe::Readings;
 use rpc::{
     attach_call_limit, attach_failing_part, attach_lifetime, convert, limits,
