@@ -67,7 +67,7 @@ fn old_headlines_get_their_plurals() {
         ("no longer resolves in eu", Some("no longer resolve in eu")),
         ("drops requests", None),
     ] {
-        let found = super::sentences::plural(&json!(headline));
+        let found = sentences::plural(&json!(headline));
         assert_eq!(found.as_deref(), plural);
     }
 }
