@@ -36,9 +36,12 @@ impl ShownError {
     pub(crate) fn of_probe(probe: &FailedProbe) -> Self {
         let parts = &probe.parts;
         let phrase = failure(probe.reason, probe.http_status, Some(probe.step));
-        // The phrase already states the status, or that the tool has reported an error.
+        // The phrase already states the status, or that the tool has reported an error. The finding of a
+        // redirect or a demand for credentials also has what the headers say.
+        let is_plain_error =
+            probe.reason != Reason::AuthScope && matches!(probe.http_status, Some(400 | 402..));
         let adds_only_quote = probe.reason == Reason::ToolError
-            || probe.http_status.is_some() && parts.finding.ends_with(&parts.quote);
+            || is_plain_error && parts.finding.contains(&parts.quote);
         if parts.quote.is_empty() || !adds_only_quote {
             return Self::new(&phrase, &parts.finding);
         }
@@ -92,6 +95,16 @@ mod tests {
                     "server_5xx",
                     Some(500),
                     "500 Oops, text/plain: no slots",
+                ),
+                "no slots",
+                "HTTP 500 from the server on tools/list",
+            ),
+            (
+                (
+                    "tools_list",
+                    "server_5xx",
+                    Some(500),
+                    r#"500 Oops, application/json: {"error":"no slots"}"#,
                 ),
                 "no slots",
                 "HTTP 500 from the server on tools/list",
