@@ -69,6 +69,8 @@ pub(crate) struct Fault {
     pub(crate) reason: Reason,
     pub(crate) detail: String,
     pub(crate) check: Option<CheckId>,
+    /// The words with which a tool has reported an error.
+    pub(crate) quote: Option<String>,
 }
 
 impl Fault {
@@ -77,6 +79,7 @@ impl Fault {
             reason,
             detail: detail.into(),
             check: Some(check),
+            quote: None,
         }
     }
 }
@@ -357,6 +360,7 @@ impl Reader {
                 reason: Reason::HttpConnClosed,
                 detail: "the connection closed before a response arrived".to_owned(),
                 check: None,
+                quote: None,
             });
         };
         let is_html = looks_like_html(&head, &self.body);

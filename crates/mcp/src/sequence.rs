@@ -322,6 +322,7 @@ impl Sequence {
             reason,
             detail: detail.into(),
             check: outcome::net_check(reason),
+            quote: None,
         };
         self.fail(fault, now);
     }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use command::is_random;
 pub use command::{probe_command, url_secrets};
-pub use excerpt::{cause_in, excerpt, is_binary, quote, words};
+pub use excerpt::{cause_in, excerpt, has_result, is_binary, quote, words};
 
 use crate::{mask, text};
 

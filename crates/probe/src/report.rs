@@ -352,7 +352,7 @@ fn identities(report: &mut Report) -> impl Iterator<Item = &mut String> {
 fn errors(report: &mut Report) -> impl Iterator<Item = &mut String> {
     let steps = report.steps.iter_mut().filter(|it| it.reason.is_some());
     let checks = report.checks.iter_mut().filter(|it| !it.passed);
-    let steps = steps.filter_map(|it| it.detail.as_mut());
+    let steps = steps.flat_map(|it| it.detail.iter_mut().chain(&mut it.quote));
     steps.chain(checks.filter_map(|it| it.detail.as_mut()))
 }
 

@@ -46,8 +46,12 @@ pub(crate) fn capture(raw: &RawResponse, scrubber: &Scrubber<'_>) -> Captured {
     captured.bounded()
 }
 
-/// Gives the step that failed the probe the server's words in its response.
+/// Gives the step that failed the probe the server's words in its response. The sequence has already
+/// quoted a tool, whose words are only a part of its response.
 pub(crate) fn add_quote(report: &mut model::Report, response: Option<&Captured>) {
+    if report.outcome.reason() == Some(model::Reason::ToolError) {
+        return;
+    }
     let failed = report.failed_step();
     let position = report.steps.iter().position(|step| Some(step) == failed);
     if let Some((position, response)) = position.zip(response)

@@ -26,7 +26,7 @@ pub use response::{
     attach_response, failure_key, failure_parts, mask_secrets, response_of, without_response,
 };
 pub use result_check::{NOT_CHECKED, error_results, omit_quotes, result_check};
-pub use upgrade::{decode_stored, upgrade};
+pub use upgrade::{decode_stored, upgrade, upgrade_steps};
 pub use watched_fault::{MAX_WATCHED_FAULTS, WatchedFault};
 pub use window_parts::{MAX_WINDOW_PARTS, combine_windows};
 

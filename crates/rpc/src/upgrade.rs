@@ -3,6 +3,7 @@
 //! The store keeps results for up to a year, and an agent's spool survives its upgrade. Both can
 //! therefore hold results of any release. The spellings here are theirs, and must not change.
 
+use model::report::StepReport;
 use model::response;
 use prost::{DecodeError, Message as _};
 
@@ -63,6 +64,19 @@ pub fn upgrade(record: &mut v1::Record) {
     }
 }
 
+/// Fills in a tool's words, which the report of an agent of 0.10.0 has only in a step's detail.
+pub fn upgrade_steps(steps: &mut [StepReport]) {
+    for step in steps {
+        if step.reason == Some(model::Reason::ToolError) && step.quote.is_none() {
+            let parts = step
+                .detail
+                .as_ref()
+                .and_then(|it| it.split_once("isError: "));
+            step.quote = parts.map(|(_, words)| words.to_owned());
+        }
+    }
+}
+
 /// Splits a text of the form `STEP failed in PHASE: REASON: [call N of M: ]PROBLEM[: QUOTE]`.
 fn failure_parts(detail: &v1::OutcomeDetail, reason: v1::Reason) -> v1::FailureParts {
     // A part could otherwise start or end within a secret, which would then not be recognised.
@@ -94,10 +108,13 @@ fn failure_parts(detail: &v1::OutcomeDetail, reason: v1::Reason) -> v1::FailureP
         None => *part == "isError" || is_status(part),
     };
     let start = parts.iter().take(3).position(introduces_quote);
-    let quote = start.map(|at| parts[at + 1..].join(": "));
+    let quote = start.map_or_else(String::new, |at| match parts[at + 1..].join(": ") {
+        words if parts[at] == "isError" => words,
+        body => response::excerpt(&body),
+    });
     v1::FailureParts {
         finding: finding.to_owned(),
-        quote: response::excerpt(&quote.unwrap_or_default()),
+        quote,
         rpc_code,
         call_number,
         call_count,
@@ -110,7 +127,13 @@ fn without_result(finding: &str, status: u32, reason: v1::Reason) -> &str {
         .split_once(": ")
         .filter(|it| it.0.starts_with("call "));
     let rest = number.map_or(finding, |it| it.1);
-    let Some((problem, quote)) = rest.split_once(": ") else {
+    // A problem can name a member, as in "(missing `jsonrpc: "2.0"`)".
+    let mut is_in_code = false;
+    let end = rest.char_indices().find(|&(at, character)| {
+        is_in_code ^= character == '`';
+        !is_in_code && rest[at..].starts_with(": ")
+    });
+    let Some((problem, quote)) = end.map(|(at, _)| rest.split_at(at)) else {
         return finding;
     };
     // These quote an error or an expectation instead of the body.
@@ -118,7 +141,7 @@ fn without_result(finding: &str, status: u32, reason: v1::Reason) -> &str {
         reason,
         v1::Reason::ToolError | v1::Reason::ToolOutputInvalid
     ) || problem.contains("JSON-RPC error ");
-    if matches!(status, 200..=299) && quote.contains("\"result\"") && !is_explained {
+    if matches!(status, 200..=299) && response::has_result(quote) && !is_explained {
         &finding[..finding.len() - rest.len() + problem.len()]
     } else {
         finding
@@ -297,6 +320,11 @@ mod tests {
                 "no",
             ),
             ("call 2 of 3: isError: no quota", None, "no quota"),
+            (
+                r#"isError: {"error":"down","id":7}"#,
+                None,
+                r#"{"error":"down","id":7}"#,
+            ),
             ("503 Service Unavailable", None, ""),
             ("127.0.0.1:9: Connection refused", None, ""),
         ] {
@@ -310,12 +338,25 @@ mod tests {
     }
 
     #[test]
+    fn finds_a_tools_words_in_the_report_of_an_older_agent() {
+        let mut steps = [Reason::ToolError, Reason::McpRpcError].map(|reason| StepReport {
+            reason: Some(reason),
+            detail: Some("call 2 of 3: isError: db: no slots".to_owned()),
+            ..StepReport::unsent(Step::ToolsCall)
+        });
+        upgrade_steps(&mut steps);
+        let quotes = steps.each_ref().map(|step| step.quote.as_deref());
+        assert_eq!(quotes, [Some("db: no slots"), None]);
+    }
+
+    #[test]
     fn a_quoted_result_is_dropped_and_an_error_is_not() {
         let (mislabelled, invalid) = (v1::Reason::McpWrongContentType, v1::Reason::McpJsonInvalid);
         for (status, reason, problem, is_dropped) in [
             (200, mislabelled, "200 OK, text/plain", true),
             (200, mislabelled, "call 2 of 3: 200 OK, text/plain", true),
             (200, invalid, "the body is not valid JSON (20 bytes)", true),
+            (200, invalid, "not JSON-RPC (missing `jsonrpc: 2.0`)", true),
             (
                 500,
                 v1::Reason::Server5xx,

@@ -65,7 +65,7 @@ impl Example {
         let has_response = uploaded.is_some();
         let captured = uploaded.unwrap_or_else(|| Captured {
             rpc_code: failure_parts(record).and_then(|parts| parts.rpc_code),
-            excerpt: parts.quote,
+            excerpt: model::response::excerpt(&parts.quote),
             ..Captured::default()
         });
         let edge_id = record

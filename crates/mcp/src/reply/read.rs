@@ -92,7 +92,7 @@ impl Reader {
     /// A result can be private, and alerts repeat this text.
     fn quoting(&self, problem: String) -> String {
         match self.excerpt() {
-            excerpt if excerpt.contains("\"result\"") => problem,
+            excerpt if model::response::has_result(&excerpt) => problem,
             excerpt => format!("{problem}: {excerpt}"),
         }
     }

@@ -59,6 +59,7 @@ impl SizeLimit {
             reason,
             detail,
             check: None,
+            quote: None,
         }
     }
 }
@@ -74,6 +75,7 @@ impl Fault {
             reason: Reason::BudgetExceeded,
             detail: format!("the list is longer than a probe can read: {}", self.detail),
             check: None,
+            quote: None,
         }
     }
 }

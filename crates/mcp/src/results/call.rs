@@ -38,14 +38,12 @@ pub(crate) fn call(
     findings.pass(CheckId::CallContent);
     if is_tool_error(result) {
         let text = content.and_then(|blocks| blocks.iter().find_map(|b| b["text"].as_str()));
-        return Err(Fault::new(
-            Reason::ToolError,
-            CheckId::CallIsError,
-            format!(
-                "isError: {}",
-                model::mask::line(text.unwrap_or("no text"), 160)
-            ),
-        ));
+        let words = model::mask::line(text.unwrap_or("no text"), 160);
+        let detail = format!("isError: {words}");
+        return Err(Fault {
+            quote: Some(words),
+            ..Fault::new(Reason::ToolError, CheckId::CallIsError, detail)
+        });
     }
     findings.pass(CheckId::CallIsError);
     shape::check(step, result, revision.era(), findings);

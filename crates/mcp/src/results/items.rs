@@ -49,6 +49,7 @@ impl Items {
                 reason: Reason::BudgetExceeded,
                 detail: format!("the list exceeds the probe's limit of {MAX_ITEMS} items"),
                 check: None,
+                quote: None,
             });
         }
         self.pages.next(step, result, items, era, findings)

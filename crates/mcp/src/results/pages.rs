@@ -159,6 +159,7 @@ fn limit_fault() -> Fault {
              return larger pages"
         ),
         check: None,
+        quote: None,
     }
 }
 

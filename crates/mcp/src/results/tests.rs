@@ -228,6 +228,7 @@ fn reports_tool_errors_and_unknown_content_blocks() {
         (fault.reason, fault.detail.as_str()),
         (Reason::ToolError, "isError: key expired")
     );
+    assert_eq!(fault.quote.as_deref(), Some("key expired"));
     let mut findings = Findings::default();
     call(
         &json!({ "content": [{ "type": "hologram" }] }),

@@ -183,6 +183,7 @@ impl Tools {
                 MAX_BODY_BYTES >> 20
             ),
             check: None,
+            quote: None,
         }
     }
 

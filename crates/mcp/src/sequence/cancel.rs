@@ -58,5 +58,6 @@ pub(super) fn cancelled() -> Fault {
         reason: Reason::Cancelled,
         detail: "the probe was cancelled".to_owned(),
         check: None,
+        quote: None,
     }
 }

@@ -85,6 +85,9 @@ impl Sequence {
         }
         self.end_step(Some(fault.reason), Some(fault.detail.clone()), now);
         if step == Step::ToolsCall {
+            if let Some(report) = self.findings.steps.last_mut() {
+                report.quote.clone_from(&fault.quote);
+            }
             // Never repeat a call, not even a cleanup call.
             self.next_call += 1;
             self.input_rounds = 0;

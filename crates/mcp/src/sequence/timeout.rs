@@ -73,6 +73,7 @@ impl Sequence {
                 waited.as_secs_f64()
             ),
             check: outcome::net_check(reason),
+            quote: None,
         })
     }
 }

@@ -155,11 +155,32 @@ fn page_words(page: &str) -> String {
     html_escape::decode_html_entities(chosen).into_owned()
 }
 
+/// Returns whether the start of a body shows a JSON-RPC result, which can be private. An error such as
+/// `{"result": "error"}` is none, because the result of every MCP request is an object.
+#[must_use]
+pub fn has_result(body: &str) -> bool {
+    let is_json_rpc = body.contains("\"jsonrpc\"");
+    let mut values = body.split("\"result\"").skip(1);
+    values.any(|value| is_json_rpc || value.trim_start_matches([':', ' ']).starts_with('{'))
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn only_a_json_rpc_result_counts_as_one() {
+        for (body, expected) in [
+            (r#"{"result": {"content": [{"text": "pay"#, true),
+            (r#"{"jsonrpc":"2.0","id":1,"result":"pay"}"#, true),
+            (r#"{"result":"error","message":"maintenance"}"#, false),
+            (r#"{"jsonrpc":"2.0","id":1}"#, false),
+        ] {
+            assert_eq!(has_result(body), expected, "{body}");
+        }
+    }
 
     #[test]
     fn finds_the_words_in_common_error_bodies() {

@@ -41,6 +41,7 @@ fn report(json: &[u8], url: &TargetUrl) -> Result<Report, NoReport> {
     if report.url != *url {
         return Err(bad_report("the agent's report is for a different target"));
     }
+    rpc::upgrade_steps(&mut report.steps);
     // Agents of 0.10.0 do not mask them.
     report.quotes_mut().for_each(model::mask::in_place);
     escaped(&report).ok_or_else(|| bad_report("failed to escape the text in the agent's report"))
