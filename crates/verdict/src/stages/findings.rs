@@ -181,7 +181,7 @@ impl Findings {
 
         let since = shrinking_since.unwrap_or(view.now);
         self.shrinking_since[symptom as usize] = Some(since);
-        // A smaller place is no news while the remaining agents recover too.
+        // Keep the known set while the remaining agents may still recover, so that a recovery is one change.
         let continues = staying.overlaps(with(view, measure, Trend::Established));
         let is_due = view.now >= since + SHRINK_DELAY;
         Some(if continues && is_due { staying } else { known })

@@ -8,7 +8,6 @@ use crate::current::CurrentVerdict;
 use crate::labels::{RuleId, SINGLED_OUT};
 use crate::transition::{Evidence, Said, Transition};
 
-/// Releases up to 0.5.0 search an explanation for these words.
 const WEAK: &str = "This is weak evidence";
 const WEAKER: &str = "This is weaker evidence than usual";
 const BENEFIT: &str =
