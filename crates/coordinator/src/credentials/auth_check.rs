@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use store::{DynStore, Kind, Store as _, StoreError, Transaction};
 
 use crate::base::clock::unix_ms;
-use crate::base::table::read_or_empty;
+use crate::base::table::{OnCorrupt, Table, read_or_empty};
 use crate::credentials::Credentials;
 use crate::fleet::connections::Identity;
 use crate::scheduling::assignment::Assignments;
@@ -159,14 +159,35 @@ pub(crate) async fn restore(store: &DynStore, credentials: &Credentials) -> Resu
     Ok(())
 }
 
+/// The rows of [`KeptResults`], by monitor. A result cannot be stored together with its monitor,
+/// because the new generation is not known until that is stored.
+const KEPT_RESULTS: Table<AuthCheckResult> = Table::named("kept-auth-checks", OnCorrupt::Skip);
+
 /// The results from before a change of monitors that cannot affect the check.
 pub(crate) struct KeptResults(Vec<(MonitorId, AuthCheckResult)>);
 
 impl KeptResults {
-    pub(crate) fn of(credentials: &Credentials, ids: &[MonitorId]) -> Self {
-        let state = credentials.lock();
-        let result = |id: &MonitorId| Some((id.clone(), state.known.get(id)?.wall.clone()?));
-        Self(ids.iter().filter_map(result).collect())
+    /// Stores the results before the change. Includes those that an interrupted change has left.
+    pub(crate) async fn keep(
+        store: &DynStore,
+        credentials: &Credentials,
+        ids: &[MonitorId],
+    ) -> Result<Self, StoreError> {
+        let names = Vec::from_iter(ids.iter().map(MonitorId::to_string));
+        let stored = KEPT_RESULTS.get_all(store, &names).await?;
+        let current = |id: &MonitorId| credentials.lock().known.get(id)?.wall.clone();
+
+        let (mut results, mut rows) = (Vec::new(), Transaction::new());
+        for (id, stored) in ids.iter().zip(stored) {
+            if let Some(result) = current(id).or(stored) {
+                rows = KEPT_RESULTS.put(rows, id.as_str(), &result)?;
+                results.push((id.clone(), result));
+            }
+        }
+        if !rows.is_empty() {
+            let _ = store.commit(rows).await?;
+        }
+        Ok(Self(results))
     }
 
     /// Gives the results to the monitors' new generations.
@@ -185,6 +206,7 @@ impl KeptResults {
         for (id, wall) in &self.0 {
             let row = serde_json::to_vec(wall).map_err(StoreError::permanent)?;
             rows = rows.put(Kind::Wall, id.as_str(), row);
+            rows = KEPT_RESULTS.delete(rows, id.as_str());
         }
         if !rows.is_empty() {
             let _ = store.commit(rows).await?;
@@ -207,7 +229,51 @@ async fn store_result(
 
 #[cfg(test)]
 mod tests {
+    use model::Monitor;
+    use serde_json::json;
+
     use super::*;
+
+    #[tokio::test]
+    async fn kept_result_survives_a_kill_after_the_change_of_its_monitor() {
+        let store = DynStore::new(store::MemoryStore::new(0));
+        let ids = ["docs".parse::<MonitorId>().unwrap()];
+        let start = async |generation| {
+            let spec =
+                json!({ "url": "https://docs.example/mcp", "headers": { "X-Key": "secret" } });
+            let credentials = Credentials::default();
+            credentials.set(&Monitor {
+                id: ids[0].clone(),
+                generation,
+                spec: serde_json::from_value(spec).unwrap(),
+            });
+            restore(&store, &credentials).await.unwrap();
+            credentials
+        };
+        let state = |credentials: &Credentials| {
+            Some(credentials.lock().known[&ids[0]].wall.as_ref()?.state)
+        };
+        let result = AuthCheckResult {
+            state: WallState::Open,
+            generation: 1,
+            since_ms: 5,
+            looked_at_ms: 5,
+            agent: "eu-1".into(),
+            findings: Vec::new(),
+        };
+        store_result(&store, &ids[0], &result).await.unwrap();
+        let killed = start(1).await;
+        KeptResults::keep(&store, &killed, &ids).await.unwrap();
+
+        let restarted = start(2).await;
+        assert_eq!(state(&restarted), None);
+        let kept = KeptResults::keep(&store, &restarted, &ids).await.unwrap();
+        kept.restore(&store, &restarted).await.unwrap();
+
+        assert_eq!(state(&restarted), Some(WallState::Open));
+        assert_eq!(state(&start(2).await), Some(WallState::Open));
+        assert_eq!(KEPT_RESULTS.get(&store, "docs").await.unwrap(), None);
+    }
 
     #[test]
     fn accepts_a_check_only_after_the_minimum_interval() {

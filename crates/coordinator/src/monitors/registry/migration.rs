@@ -65,7 +65,7 @@ impl Registry {
                 });
             }
         }
-        let checks = KeptResults::of(&self.credentials, ids);
+        let checks = KeptResults::keep(&self.store, &self.credentials, ids).await?;
         let count = self.save(writes).await?.len();
         checks.restore(&self.store, &self.credentials).await?;
         Ok(count)
