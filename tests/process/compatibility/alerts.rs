@@ -12,7 +12,7 @@ use store_postgres::testing::Server as Database;
 use testbed::receivers::{Receiver, Request, Service};
 
 use super::data::{assert_stored_data, contains, resume_agent};
-use super::recording::Recording;
+use super::recording::{Recording, each_killed_upgrade};
 use super::{LATEST, read_fixture};
 
 /// The monitors whose incidents are unresolved.
@@ -251,6 +251,16 @@ async fn open_store(name: &'static str) {
     channels.resolve_by_recovery(&recording).await;
 }
 
+async fn open_store_after_kill(name: &'static str) {
+    each_killed_upgrade(name, async |recording| {
+        let channels = Channels::serve(recording).await;
+        let _coordinator = recording.open().await;
+        channels.assert_upgraded(recording).await;
+        channels.assert_still_open(recording);
+    })
+    .await;
+}
+
 async fn open_database(name: &'static str) {
     let (Some(database), Some(recording)) = (Database::start_or_skip(), Recording::unpack(name))
     else {
@@ -290,6 +300,11 @@ macro_rules! upgrades {
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn store_and_agent_state_open_whole_and_alerts_resolve() {
                 super::open_store($release).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn store_opens_whole_after_a_killed_upgrade() {
+                super::open_store_after_kill($release).await;
             }
 
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,7 +5,7 @@ use store_postgres::testing::Server as Database;
 use support::process::Daemon;
 use testbed::server::{Dialect, Options, Server};
 
-use super::recording::Recording;
+use super::recording::{Recording, each_killed_upgrade};
 use super::{RELEASES, fixture, read_fixture};
 
 /// The parts of the recorded responses that come from stored data, as API path and JSON pointer.
@@ -279,6 +279,15 @@ async fn first_release_store_and_agent_state_open_whole() {
     let _coordinator = recording.open().await;
     assert_stored_data(&recording).await;
     resume_agent(&recording).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_release_store_opens_whole_after_a_killed_upgrade() {
+    each_killed_upgrade("0.1.0", async |recording| {
+        let _coordinator = recording.open().await;
+        assert_stored_data(recording).await;
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,6 +3,7 @@
 //! The daemons run with their clock set to shortly after the recording. Otherwise retention and
 //! certificate expiry would change the result as the fixture ages.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
@@ -27,6 +28,22 @@ const KEYS: &str =
 
 /// The time limit of [`Recording::until`]. An incident resolves a minute after its monitor recovers.
 const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Kills the upgrade of a release's store after its first write, then that of a new copy after its
+/// second write, and so on. `check` gets each copy.
+pub(super) async fn each_killed_upgrade(name: &'static str, check: impl AsyncFn(&Recording)) {
+    for writes in 1.. {
+        let Some(recording) = Recording::unpack(name) else {
+            return;
+        };
+        if !recording.interrupt_upgrade(writes) {
+            assert!(writes > 1, "no upgrade was interrupted");
+            return;
+        }
+        eprintln!("the upgrade was killed after {writes} writes");
+        check(&recording).await;
+    }
+}
 
 /// An unpacked copy of the recorded data.
 pub(super) struct Recording {
@@ -144,12 +161,17 @@ impl Recording {
         self.start(name, &arguments)
     }
 
-    async fn start_coordinator(&self, store: &str) -> Daemon {
+    fn spawn_coordinator(&self, store: &str) -> Daemon {
         let (grpc, http, host) = (self.grpc, self.http, self.host);
         let line = format!(
             "parallax-coordinator --grpc-listen {grpc} --http-listen {http} --allow {host} {store}"
         );
-        let daemon = self.start("coordinator", &line);
+        self.start("coordinator", &line)
+    }
+
+    async fn start_coordinator(&self, store: &str) -> Daemon {
+        let http = self.http;
+        let daemon = self.spawn_coordinator(store);
         eventually("the coordinator listens", || {
             daemon.log().contains("listening")
         })
@@ -170,6 +192,38 @@ impl Recording {
     /// Starts a coordinator on the embedded store.
     pub(super) async fn open(&self) -> Daemon {
         self.start_coordinator("--data-dir coordinator").await
+    }
+
+    /// Starts a coordinator on the embedded store, and kills it as soon as it has written to the store
+    /// `writes` times. Returns `false` if the upgrade had finished by then.
+    fn interrupt_upgrade(&self, writes: usize) -> bool {
+        let mut logs = self.write_ahead_logs();
+        let mut daemon = self.spawn_coordinator("--data-dir coordinator");
+        let deadline = Instant::now() + TIMEOUT;
+        for _ in 0..writes {
+            let before = logs.clone();
+            while logs.is_subset(&before) {
+                assert!(Instant::now() < deadline, "the coordinator writes nothing");
+                std::thread::sleep(Duration::from_micros(100));
+                logs = self.write_ahead_logs();
+            }
+        }
+        daemon.kill();
+
+        let has_finished = daemon.log().contains("loaded the monitors");
+        std::fs::remove_file(self.path("coordinator.log")).unwrap();
+        !has_finished
+    }
+
+    /// Returns the name and size of each write-ahead log of RocksDB that is not empty.
+    fn write_ahead_logs(&self) -> BTreeSet<(PathBuf, u64)> {
+        let files = std::fs::read_dir(self.path("coordinator/db")).unwrap();
+        let paths = files.filter_map(|file| Some(file.ok()?.path()));
+        paths
+            .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
+            .filter_map(|path| Some((path.clone(), path.metadata().ok()?.len())))
+            .filter(|(_, size)| *size > 0)
+            .collect()
     }
 
     /// Restores the backup, and starts a coordinator on it.
