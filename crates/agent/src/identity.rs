@@ -95,7 +95,7 @@ impl NewKey {
     pub(crate) fn open(folder: Option<&Path>, token: &Token) -> Result<Self, IdentityError> {
         let token = token.id();
         let Some(folder) = folder else {
-            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
             return Ok(Self { key, token });
         };
         let name = format!("{PENDING_KEY_PREFIX}{token}.pem");
@@ -105,7 +105,7 @@ impl NewKey {
                 .map(|key| Self { key, token })
                 .map_err(|_| IdentityError::Damaged(path)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
                 let written = write_private_file(folder, &name, key.serialize_pem().as_bytes());
                 written.map_err(|error| IdentityError::Io { path, error })?;
                 Ok(Self { key, token })

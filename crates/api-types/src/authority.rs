@@ -17,6 +17,29 @@ pub struct Authority {
     /// Names of the agents that still trust the previous root after a finished rotation. The
     /// coordinator asks them to renew their certificates, which removes it.
     pub trusting_former: Vec<String>,
+    /// The curve of the root's key, such as `P-384`. During a rotation, that of the old root. Releases
+    /// up to 0.10.0 created `P-256` roots, which a rotation replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub key: Option<Lenient<RootKey>>,
+}
+
+impl Authority {
+    /// Returns whether the root has a key that is no longer recommended.
+    #[must_use]
+    pub fn has_outdated_key(&self) -> bool {
+        self.key.as_ref().is_some_and(|key| *key == RootKey::P256)
+    }
+}
+
+model::closed_words! {
+    /// The type of a root certificate's key.
+    pub enum RootKey ("key type") {
+        /// ECDSA on the curve P-256.
+        P256 = "P-256",
+        /// ECDSA on the curve P-384.
+        P384 = "P-384",
+    }
 }
 
 model::closed_words! {

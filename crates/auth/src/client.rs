@@ -76,6 +76,7 @@ pub fn choose(
         return Err(NoMethod {
             has: match key {
                 SigningKey::Es256(_) => "a key for ES256",
+                SigningKey::Es384(_) => "a key for ES384",
                 SigningKey::Rs256(_) => "a key for RS256",
             },
             ..refused(algorithms)

@@ -22,6 +22,8 @@ const MAX_SKEW_SECONDS: i64 = 60;
 const JWK_MEMBERS: [&str; 8] = ["kid", "kty", "use", "crv", "x", "y", "n", "e"];
 /// The length of a 32-byte P-256 coordinate in base64url (RFC 7518 §6.2.1).
 const P256_COORDINATE_CHARS: usize = 43;
+/// The same for the 48 bytes of P-384.
+const P384_COORDINATE_CHARS: usize = 64;
 
 /// Why an ID token was rejected. The message contains no part of the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +32,7 @@ pub enum BadIdToken {
     #[error("it is not a valid JSON Web Token")]
     Malformed,
     /// The signature algorithm is not allowed.
-    #[error("it is not signed with RS256 or ES256")]
+    #[error("it is not signed with RS256, ES256 or ES384")]
     Algorithm,
     /// The token has no key ID, or the issuer has no key with that ID.
     #[error("its issuer has no key with the token's key ID")]
@@ -54,8 +56,8 @@ pub enum BadIdToken {
 pub struct KeySet(Vec<Jwk>);
 
 impl KeySet {
-    /// Parses a JWK Set and skips keys that are not RSA or P-256 signing keys. Returns `None` if
-    /// `body` is not a JWK Set.
+    /// Parses a JWK Set and skips keys that are not RSA, P-256 or P-384 signing keys. Returns
+    /// `None` if `body` is not a JWK Set.
     #[must_use]
     pub fn read(body: &[u8]) -> Option<Self> {
         let document = metadata::object(body)?;
@@ -75,13 +77,22 @@ impl KeySet {
     }
 }
 
-/// Parses a JWK. Returns `None` unless it is an RSA or P-256 signing key with an ID.
+/// Parses a JWK. Returns `None` unless it is an RSA, P-256 or P-384 signing key with an ID.
 fn signing_key(value: &Value) -> Option<Jwk> {
     let mut members = value.as_object()?.clone();
     members.retain(|name, _| JWK_MEMBERS.contains(&name.as_str()));
     let jwk: Jwk = serde_json::from_value(members.into()).ok()?;
     let is_supported = if let AlgorithmParameters::EllipticCurve(key) = &jwk.algorithm {
-        key.curve == EllipticCurve::P256 && [key.x.len(), key.y.len()] == [P256_COORDINATE_CHARS; 2]
+        matches!(
+            (&key.curve, [key.x.len(), key.y.len()]),
+            (
+                EllipticCurve::P256,
+                [P256_COORDINATE_CHARS, P256_COORDINATE_CHARS]
+            ) | (
+                EllipticCurve::P384,
+                [P384_COORDINATE_CHARS, P384_COORDINATE_CHARS]
+            )
+        )
     } else {
         matches!(jwk.algorithm, AlgorithmParameters::RSA(_))
     };
@@ -91,6 +102,16 @@ fn signing_key(value: &Value) -> Option<Jwk> {
     );
     let is_valid = jwk.common.key_id.is_some() && DecodingKey::from_jwk(&jwk).is_ok();
     (is_supported && is_for_signing && is_valid).then_some(jwk)
+}
+
+/// Returns the algorithm with this JOSE name, if ID tokens may use it.
+pub(crate) fn algorithm(name: &str) -> Option<Algorithm> {
+    match name {
+        "ES256" => Some(Algorithm::ES256),
+        "ES384" => Some(Algorithm::ES384),
+        "RS256" => Some(Algorithm::RS256),
+        _ => None,
+    }
 }
 
 /// A parsed ID token whose signature has not been verified.
@@ -132,11 +153,9 @@ impl IdToken {
             header.and_then(|header| serde_json::from_slice(&header).ok());
         let header = header.ok_or(BadIdToken::Malformed)?;
         let text = |name: &str| header.get(name).and_then(Value::as_str);
-        let algorithm = match text("alg") {
-            Some("ES256") => Algorithm::ES256,
-            Some("RS256") => Algorithm::RS256,
-            Some(_) | None => return Err(BadIdToken::Algorithm),
-        };
+        let algorithm = text("alg")
+            .and_then(algorithm)
+            .ok_or(BadIdToken::Algorithm)?;
         // No extensions are supported, so a critical one invalidates the token (RFC 7515 §4.1.11).
         if header.contains_key("crit") {
             return Err(BadIdToken::Malformed);

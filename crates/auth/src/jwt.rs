@@ -93,7 +93,8 @@ mod tests {
     use super::*;
     use crate::key::BadKey;
     use aws_lc_rs::signature::{
-        ECDSA_P256_SHA256_FIXED, KeyPair as _, RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey,
+        ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, RSA_PKCS1_2048_8192_SHA256,
+        UnparsedPublicKey, VerificationAlgorithm,
     };
     use proptest::prelude::*;
 
@@ -112,19 +113,20 @@ mod tests {
         );
     }
 
-    fn verified(token: &str, public: &[u8], es256: bool) -> Value {
+    fn verified(token: &str, key: &SigningKey) -> Value {
         let (message, signature) = token.rsplit_once('.').unwrap();
         let signature = URL_SAFE_NO_PAD.decode(signature).unwrap();
-        let verified = if es256 {
-            // RFC 7518 §3.4: R and S, 32 bytes each.
-            assert_eq!(signature.len(), 64);
-            UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, public)
-                .verify(message.as_bytes(), &signature)
-        } else {
-            UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, public)
-                .verify(message.as_bytes(), &signature)
+        let header = URL_SAFE_NO_PAD.decode(message.split_once('.').unwrap().0);
+        let header: Value = serde_json::from_slice(&header.unwrap()).unwrap();
+        // RFC 7518 §3.4: an ECDSA signature is R and S, each as long as a coordinate.
+        let (algorithm, length): (&dyn VerificationAlgorithm, _) = match header["alg"].as_str() {
+            Some("ES256") => (&ECDSA_P256_SHA256_FIXED, 64),
+            Some("ES384") => (&ECDSA_P384_SHA384_FIXED, 96),
+            _ => (&RSA_PKCS1_2048_8192_SHA256, 256),
         };
-        verified.unwrap();
+        assert_eq!(signature.len(), length);
+        let public = UnparsedPublicKey::new(algorithm, key.public_key());
+        public.verify(message.as_bytes(), &signature).unwrap();
         let claims = message.split_once('.').unwrap().1;
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).unwrap()).unwrap()
     }
@@ -132,12 +134,8 @@ mod tests {
     /// RFC 7523 §3.
     #[test]
     fn an_assertion_has_the_required_claims_and_a_valid_signature() {
-        for pem in [EC, RSA] {
+        for pem in [EC, include_str!("../fixtures/p384.pem"), RSA] {
             let key = SigningKey::from_pem(pem).unwrap();
-            let (public, is_ec) = match &key {
-                SigningKey::Es256(key) => (key.public_key().as_ref().to_vec(), true),
-                SigningKey::Rs256(key) => (key.public_key().as_ref().to_vec(), false),
-            };
             let made = assertion(
                 &key,
                 Header::default(),
@@ -147,7 +145,7 @@ mod tests {
                 [7; 16],
             )
             .unwrap();
-            let claims = verified(made.expose(), &public, is_ec);
+            let claims = verified(made.expose(), &key);
             assert_eq!(claims["iss"], "me");
             assert_eq!(claims["sub"], "me");
             assert_eq!(claims["aud"], "https://as.example.com");

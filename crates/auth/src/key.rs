@@ -6,7 +6,8 @@ use std::sync::Arc;
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa::KeyPair as RsaKeyPair;
 use aws_lc_rs::signature::{
-    ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_SHA256, RSA_PSS_SHA256,
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _,
+    RSA_PKCS1_SHA256, RSA_PSS_SHA256,
 };
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -19,11 +20,13 @@ const MIN_RSA_BITS: usize = 2048;
 pub enum BadKey {
     /// The input has no PEM section with a private key.
     #[error(
-        "no PEM private key found; create one with openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256"
+        "no PEM private key found; create one with openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384"
     )]
     NoPem,
     /// The key has an unsupported type or size.
-    #[error("the key must be EC P-256 (ES256) or RSA with at least 2048 bits (RS256)")]
+    #[error(
+        "the key must be EC P-384 (ES384), EC P-256 (ES256) or RSA with at least 2048 bits (RS256)"
+    )]
     Kind,
 }
 
@@ -32,6 +35,8 @@ pub enum BadKey {
 pub enum SigningKey {
     /// ECDSA on P-256 with SHA-256.
     Es256(Arc<EcdsaKeyPair>),
+    /// ECDSA on P-384 with SHA-384.
+    Es384(Arc<EcdsaKeyPair>),
     /// RSASSA-PKCS1-v1_5 with SHA-256.
     Rs256(Arc<RsaKeyPair>),
 }
@@ -44,9 +49,12 @@ impl SigningKey {
     pub fn from_pem(pem: &str) -> Result<Self, BadKey> {
         let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| BadKey::NoPem)?;
         let bytes = der.secret_der();
-        let elliptic = EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_FIXED_SIGNING, bytes);
-        if let Ok(key) = elliptic {
+        let on_curve = |algorithm| EcdsaKeyPair::from_private_key_der(algorithm, bytes);
+        if let Ok(key) = on_curve(&ECDSA_P256_SHA256_FIXED_SIGNING) {
             return Ok(Self::Es256(Arc::new(key)));
+        }
+        if let Ok(key) = on_curve(&ECDSA_P384_SHA384_FIXED_SIGNING) {
+            return Ok(Self::Es384(Arc::new(key)));
         }
         let rsa = RsaKeyPair::from_pkcs8(bytes).or_else(|_| RsaKeyPair::from_der(bytes));
         match rsa {
@@ -62,6 +70,7 @@ impl SigningKey {
     pub const fn algorithm(&self) -> &'static str {
         match self {
             Self::Es256(_) => "ES256",
+            Self::Es384(_) => "ES384",
             Self::Rs256(_) => "RS256",
         }
     }
@@ -69,7 +78,7 @@ impl SigningKey {
     /// Returns the public key as it appears in a certificate's `subjectPublicKey`.
     pub(crate) fn public_key(&self) -> &[u8] {
         match self {
-            Self::Es256(key) => key.public_key().as_ref(),
+            Self::Es256(key) | Self::Es384(key) => key.public_key().as_ref(),
             Self::Rs256(key) => key.public_key().as_ref(),
         }
     }
@@ -79,7 +88,7 @@ impl SigningKey {
     pub(crate) fn sign(&self, message: &[u8], is_pss: bool) -> Option<Vec<u8>> {
         let random = SystemRandom::new();
         match self {
-            Self::Es256(key) => {
+            Self::Es256(key) | Self::Es384(key) => {
                 let signature = key.sign(&random, message).ok()?;
                 Some(signature.as_ref().to_vec())
             }

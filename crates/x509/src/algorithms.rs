@@ -27,7 +27,7 @@ const NIST_HASH: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 /// A certificate that may be valid, but exceeds what Parallax can verify.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error(
-    "the certificate {limit}, which Parallax cannot verify; reissue it with ECDSA P-256 and SHA-256"
+    "the certificate {limit}, which Parallax cannot verify; reissue it with ECDSA P-384 and SHA-384"
 )]
 pub struct Unsupported {
     limit: String,

@@ -239,7 +239,7 @@ fn check_omissions(path: &[&Parts<'_>]) -> Result<(), Error> {
             .count();
         let is_exceeded = |it: &Extension<'_>| matches!(it, Extension::BasicConstraints(it) if it.path_len_constraint.is_some_and(|max| below > max as usize));
         let problem = if !algorithms::has_strong_key(it) {
-            "has a key that is too weak; use RSA with 2048 bits or ECDSA P-256"
+            "has a key that is too weak; use ECDSA P-384 or RSA with 3072 bits"
         } else if depth + 1 < path.len() && !algorithms::has_strong_signature(it) {
             "has a signature that is too weak, such as one with SHA-1; sign it with SHA-256"
         } else if it.has(is_exceeded) {

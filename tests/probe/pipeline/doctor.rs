@@ -41,6 +41,7 @@ async fn healthy_host_passes_all_checks() {
         "api_key",
         "disk",
         "version",
+        "mesh_ca",
     ] {
         assert_eq!(result(&diagnosis, check), "pass", "{diagnosis:#}");
     }

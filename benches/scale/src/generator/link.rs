@@ -44,7 +44,7 @@ impl Link {
         let secret = token
             .strip_prefix("plxj_")
             .and_then(|t| t.split('@').next());
-        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
         let signing_request = rcgen::CertificateParams::default().serialize_request(&key)?;
         let request = v1::EnrolRequest {
             protocol_version: PROTOCOL_VERSION,

@@ -77,6 +77,27 @@ fn verified(header: &Value, claims: &Value) -> Result<Map<String, Value>, BadIdT
     IdToken::read(&token(header, claims))?.verify(&keys(), (ISSUER, AUDIENCE), NOW)
 }
 
+/// Node.js has signed this token with `fixtures/p384.pem`.
+#[test]
+fn accepts_es384_only_with_a_p384_key() {
+    let token = "eyJhbGciOiJFUzM4NCIsImtpZCI6InAzODQifQ.eyJpc3MiOiJodHRwczovL2EuZXhhbXBsZSIsImF1ZCI6Im1lc2giLCJleHAiOjIwMDB9.DYsFO3J4cH8n1oqW845fLHVdHf-dkg3IG-HkavSqrYBRlxtfeCqgy6DagH_W3eTSP0RYiB2izYl5eQJDNB0BGZIgaD4-jo7yohuMhSGfkAo7_McuYRWgTTEhPUNMB2_b";
+    let key = json!({
+        "kid": "p384", "kty": "EC", "crv": "P-384",
+        "x": "gBWPx5oR3e22749nVqgWY6nl9qDHUiI9eeyt6zoANp3F6EeL4V59DlwhlrFrIw0M",
+        "y": "i-4SSG6LX2dK2en9A9-4oopVBgFRnbbUNzUiQ3gS9RruuEUx5_1rcMTIszJdcvGo",
+    });
+    let set = KeySet::read(json!({ "keys": [key] }).to_string().as_bytes()).unwrap();
+    let verify =
+        |token: &str| IdToken::read(token)?.verify(&set, ("https://a.example", "mesh"), 1000);
+    assert_eq!(verify(token).unwrap()["exp"], 2000);
+
+    let claims = json!({ "iss": "https://a.example", "aud": "mesh", "exp": 2000 });
+    for algorithm in ["ES384", "ES256"] {
+        let forged = self::token(&json!({ "alg": algorithm, "kid": "p384" }), &claims);
+        assert_eq!(verify(&forged), Err(BadIdToken::Signature));
+    }
+}
+
 #[test]
 fn checks_issuer_audience_and_validity_period() {
     let header = json!({ "alg": "ES256", "kid": "ec" });

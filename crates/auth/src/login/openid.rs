@@ -22,8 +22,8 @@ use crate::{
 
 type Claims = Map<String, Value>;
 
-const WRONG_ALGORITHM: &str = "the issuer does not sign ID tokens with RS256 or ES256; select \
-                               such a signing key for this client at the issuer";
+const WRONG_ALGORITHM: &str = "the issuer does not sign ID tokens with RS256, ES256 or ES384; \
+                               select such a signing key for this client at the issuer";
 
 /// The random value that a browser holds during a login. The state, the nonce and the PKCE verifier
 /// are derived from it.
@@ -150,14 +150,15 @@ impl RelyingParty {
             net.allow_through_proxy(url);
         }
         let algorithms = document["id_token_signing_alg_values_supported"].as_array();
+        let is_supported =
+            |name: &Value| name.as_str().and_then(crate::id_token::algorithm).is_some();
         Ok(Provider {
             authorization,
             token,
             userinfo: secure(endpoint("userinfo_endpoint")),
             method,
             names_itself: server.names_itself,
-            lacks_algorithm: algorithms
-                .is_some_and(|all| !all.iter().any(|it| it == "RS256" || it == "ES256")),
+            lacks_algorithm: algorithms.is_some_and(|all| !all.iter().any(is_supported)),
         })
     }
 

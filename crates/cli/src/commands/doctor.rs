@@ -3,6 +3,7 @@
 //! and requests to the coordinator's API.
 
 mod agents;
+mod authority;
 mod bundle;
 mod coordinator;
 mod host;
@@ -95,6 +96,8 @@ model::closed_words! {
         Version = "version",
         /// The coordinator's agents work.
         Agents = "agents",
+        /// The mesh's root certificate has a recommended key.
+        MeshCa = "mesh_ca",
     }
 }
 
@@ -199,6 +202,7 @@ pub(crate) async fn doctor(args: DoctorArgs) -> std::io::Result<u8> {
     checks.push(host::disk(args.state_dir.as_deref()));
     checks.push(coordinator::version(&health));
     checks.push(agents::check(authenticated.as_ref(), args.require_agents).await);
+    checks.extend(authority::check(authenticated.as_ref()).await);
 
     let mut is_written = true;
     if let Some(path) = &args.bundle {

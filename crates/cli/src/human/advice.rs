@@ -15,7 +15,7 @@ use model::{CheckId, Class, Reason, Report, Step, cold_start};
 use url::{Host, Url};
 
 const UNSUPPORTED_CHAIN: &str = "the server may work for other clients; to probe it, give it a \
-    certificate chain with ECDSA P-256 or RSA keys and SHA-256 signatures";
+    certificate chain with ECDSA P-384 or RSA keys and SHA-384 signatures";
 const NO_RENEGOTIATION: &str = "the server may work for other clients; to probe it, make it \
     request the client certificate in the first handshake";
 const READ_LOG: &str = "read the server's log at the time of this probe";
@@ -70,7 +70,7 @@ pub(crate) fn next_step(reason: Reason, report: &Report, given: &Circumstances) 
         }
         Class::Ours => {
             "the server may work for other clients; to probe it, enable TLS 1.3, or TLS 1.2 with \
-             ECDHE and AES-GCM or ChaCha20, and the curve X25519 or P-256"
+             ECDHE and AES-GCM or ChaCha20, and the groups X25519MLKEM768 and P-384"
                 .to_owned()
         }
     }

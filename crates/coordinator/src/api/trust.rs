@@ -111,6 +111,14 @@ pub(super) async fn authority(State(state): Shared) -> Result<axum::Json<Authori
         phase: phase.into(),
         lacking: status.without_new_root,
         trusting_former: status.trusting_previous_root,
+        key: state
+            .agents
+            .ca_rotation
+            .ca
+            .roots()
+            .current()
+            .key()
+            .map(Into::into),
     }))
 }
 

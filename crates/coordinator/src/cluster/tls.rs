@@ -51,7 +51,7 @@ impl ReplicaTls {
             .context("the replicas' stored certificate authority is corrupt; restore a backup")?;
         let issuer =
             Issuer::from_ca_cert_pem(&ca.certificate_pem, KeyPair::from_pem(&ca.key_pem)?)?;
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
         let leaf = CertificateParams::new([REPLICA_NAME.to_owned()])?.signed_by(&key, &issuer)?;
         let chain = vec![leaf.der().clone()];
         let key = PrivateKeyDer::try_from(key.serialize_der()).map_err(anyhow::Error::msg)?;
@@ -84,7 +84,7 @@ fn generate() -> Result<StoredCa, rcgen::Error> {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     let name = &mut params.distinguished_name;
     name.push(DnType::CommonName, "Parallax cluster");
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
     Ok(StoredCa {
         certificate_pem: params.self_signed(&key)?.pem(),
         key_pem: key.serialize_pem(),

@@ -6,6 +6,7 @@ mod roots;
 
 use std::time::{Duration, SystemTime};
 
+use api_types::authority::RootKey;
 use peer::key_of;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DnType,
@@ -83,7 +84,7 @@ impl Root {
             .distinguished_name
             .push(DnType::CommonName, "Parallax mesh");
         set_validity(&mut params, now, CA_LIFETIME);
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
         Ok(Self {
             certificate_pem: params.self_signed(&key)?.pem(),
             key_pem: key.serialize_pem(),
@@ -108,6 +109,15 @@ impl CertificateAuthority {
         &self.certificate
     }
 
+    /// Returns the type of the root's key, if it is one that a release generates.
+    pub(crate) fn key(&self) -> Option<RootKey> {
+        let algorithm = self.issuer.key().algorithm();
+        if algorithm == &rcgen::PKCS_ECDSA_P256_SHA256 {
+            return Some(RootKey::P256);
+        }
+        (algorithm == &rcgen::PKCS_ECDSA_P384_SHA384).then_some(RootKey::P384)
+    }
+
     /// Returns the SHA-256 hash of the root's public key, which enrolment tokens pin.
     pub(crate) fn pin(&self) -> [u8; 32] {
         key_of(&self.certificate).unwrap_or_default()
@@ -115,7 +125,7 @@ impl CertificateAuthority {
 
     /// Issues a certificate for the listener that agents connect to.
     pub(crate) fn issue_server(&self, now: SystemTime) -> Result<Leaf, CaError> {
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
         // Every coordinator in the mesh uses the same name. This CA signs no other servers, so the
         // certificate need not contain the address that agents connect to.
         let mut params = CertificateParams::new(vec![rpc::COORDINATOR_NAME.to_owned()])?;
@@ -220,6 +230,38 @@ mod tests {
         // The CA must ignore everything in the request except the key.
         let params = CertificateParams::new(vec!["coordinator.example".to_owned()]).unwrap();
         params.serialize_request(&key).unwrap().der().to_vec()
+    }
+
+    fn curve(certificate: &CertificateDer<'_>) -> String {
+        let (_, parsed) = X509Certificate::from_der(certificate).unwrap();
+        let parameters = parsed.public_key().algorithm.parameters.as_ref().unwrap();
+        parameters.as_oid().unwrap().to_id_string()
+    }
+
+    /// The identifiers of the curves are from RFC 5480 §2.1.1.1.
+    #[test]
+    fn new_keys_are_p384_and_a_p256_root_still_signs() {
+        let (p256, p384) = ("1.2.840.10045.3.1.7", "1.3.132.0.34");
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        let stored = Root {
+            certificate_pem: params.self_signed(&key).unwrap().pem(),
+            key_pem: key.serialize_pem(),
+        };
+
+        for (root, expected, name) in [
+            (Root::generate(now).unwrap(), p384, RootKey::P384),
+            (stored, p256, RootKey::P256),
+        ] {
+            let authority = CertificateAuthority::from_root(&root).unwrap();
+            assert_eq!(curve(authority.certificate()), expected);
+            assert_eq!(authority.key(), Some(name));
+            assert_eq!(curve(&authority.issue_server(now).unwrap().chain[0]), p384);
+            let agent = authority.issue_agent("eu-1", 1, &request(), now, DAY);
+            assert_eq!(curve(&agent.unwrap().chain[0]), p256);
+        }
     }
 
     #[tokio::test]

@@ -36,7 +36,7 @@ pub struct Authorization {
     /// OAuth client secret, at most 32 KiB, write-only. It can also be set later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<Secret>,
-    /// Private key to use instead of a client secret. EC P-256 or RSA in PEM, at most 32 KiB,
+    /// Private key to use instead of a client secret. EC P-384, EC P-256 or RSA in PEM, at most 32 KiB,
     /// write-only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key: Option<Secret>,

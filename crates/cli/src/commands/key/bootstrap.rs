@@ -135,13 +135,13 @@ fn certificate(hosts: &[String]) -> Result<Value, rcgen::Error> {
     let mut ca = named(CertificateParams::default(), "Parallax API CA");
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
     let ca_pem = ca.self_signed(&ca_key)?.pem();
 
     let mut leaf = named(CertificateParams::new(hosts.to_vec())?, "Parallax API");
     leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     leaf.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
     let pem = leaf.signed_by(&key, &Issuer::new(ca, ca_key))?.pem();
     Ok(json!({ "tls.crt": pem, "tls.key": key.serialize_pem(), "ca.crt": ca_pem }))
 }

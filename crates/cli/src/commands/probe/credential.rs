@@ -40,7 +40,7 @@ pub(crate) struct Options {
     /// Environment variable containing the client's secret
     #[arg(long, value_name = "VAR", group = "proof", requires = "client_id")]
     client_secret_env: Option<String>,
-    /// PEM file with the client's private key (EC P-256 or RSA), for private_key_jwt authentication
+    /// PEM file with the client's private key (EC P-384, EC P-256 or RSA), for private_key_jwt authentication
     #[arg(long, value_name = "FILE", group = "proof", requires = "client_id")]
     private_key_file: Option<PathBuf>,
     /// ID under which the private key is registered, sent as the assertion's `kid` header

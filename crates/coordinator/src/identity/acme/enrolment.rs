@@ -87,6 +87,7 @@ impl Enrolment {
         if !file.exists() {
             Self::save(
                 file.clone(),
+                // instant-acme loads no other type of account key.
                 rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem(),
             )
             .await?;

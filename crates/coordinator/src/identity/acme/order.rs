@@ -8,7 +8,7 @@ use instant_acme::{
     Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier, Key,
     NewOrder, Order, OrderStatus, RetryPolicy,
 };
-use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256};
+use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P384_SHA384};
 
 use super::Shared;
 use super::resolver::Resolver;
@@ -32,7 +32,7 @@ pub(super) async fn obtain(
         .context("the CA did not accept the order")?;
     validate(&mut order, &shared.resolver).await.context("validation failed; the name must resolve to this host, and port 443 must reach http-listen or public-listen without a proxy that terminates TLS")?;
 
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384)?;
     let mut params = CertificateParams::new([domain.to_owned()])?;
     // A CA rejects a request with the default common name, which is not a name of the order.
     params.distinguished_name = DistinguishedName::new();

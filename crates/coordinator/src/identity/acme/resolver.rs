@@ -143,7 +143,7 @@ fn self_signed(
     extension: Option<CustomExtension>,
 ) -> anyhow::Result<Arc<CertifiedKey>> {
     let (key, mut params) = (
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?,
         CertificateParams::new([domain.to_owned()])?,
     );
     params.distinguished_name.push(

@@ -165,7 +165,7 @@ impl Watcher {
         // The detail of an unsupported certificate has its own remedy.
         if reason == Reason::TlsUnsupported && !detail.contains("certificate") {
             return Some(format!(
-                "{detail}; enable the curve P-256 and an ECDHE suite with AES-GCM on the server"
+                "{detail}; enable the curve P-384 and an ECDHE suite with AES-GCM on the server"
             ));
         }
         // A probe is cancelled whenever its agent stops, and the address policy may have changed since.
