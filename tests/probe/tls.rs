@@ -3,6 +3,7 @@
 mod certificates;
 mod closing;
 mod legacy;
+mod post_quantum;
 
 use std::io::Write as _;
 

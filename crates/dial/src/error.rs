@@ -21,6 +21,8 @@ pub struct DialError {
     pub resolution: Option<Box<Resolution>>,
     /// The certificates that the server presented before the handshake failed.
     pub tls: Option<Box<Tls>>,
+    /// Whether the server answered the `ClientHello` with an alert that declines its algorithms.
+    pub is_hello_declined: bool,
 }
 
 impl DialError {
@@ -31,6 +33,7 @@ impl DialError {
             address: None,
             resolution: None,
             tls: None,
+            is_hello_declined: false,
         }
     }
 }

@@ -64,14 +64,19 @@ const SIGNATURE_SCHEMES: [u16; 12] = [
 /// Returns `true` if a server without a common suite or version could have caused `error`. Most
 /// servers send an alert, and some just close the connection.
 pub(crate) fn may_be_mismatch(error: &io::Error) -> bool {
-    use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     use io::ErrorKind::{ConnectionReset, UnexpectedEof};
+    is_declined(error) || matches!(error.kind(), ConnectionReset | UnexpectedEof)
+}
+
+/// Returns `true` for the alerts with which a server declines what a `ClientHello` offers.
+pub(crate) fn is_declined(error: &io::Error) -> bool {
+    use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     matches!(
         error.get_ref().and_then(|inner| inner.downcast_ref()),
         Some(rustls::Error::AlertReceived(
             HandshakeFailure | InsufficientSecurity | ProtocolVersion
         ))
-    ) || matches!(error.kind(), ConnectionReset | UnexpectedEof)
+    )
 }
 
 /// Why a server that works with some client rejected the handshake of rustls.

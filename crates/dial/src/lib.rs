@@ -15,6 +15,7 @@
 //! - Only the module `linux` contains `unsafe` code.
 
 mod address;
+mod algorithms;
 mod chain_cache;
 mod client_certificate;
 mod connect;
@@ -24,6 +25,7 @@ mod endpoint;
 mod error;
 mod external;
 mod fallback;
+mod hello;
 mod io;
 mod legacy_tls;
 mod options;
@@ -65,6 +67,7 @@ pub use endpoint::Endpoint;
 pub use error::DialError;
 pub use external::External;
 pub use fallback::{AddressLog, Fallback};
+pub use hello::Hello;
 pub use io::{Io, TcpStats};
 pub use options::{ClientIdentity, DialerOptions, Family, SetupError, TlsOptions};
 pub use proxy::environment::{ignored_proxy_variable, proxy_variable};

@@ -17,6 +17,7 @@ use x509::Unsupported;
 
 use crate::client_certificate::{ClientCertResolver, Identity};
 use crate::error::DialError;
+use crate::hello::Hello;
 use crate::legacy_tls;
 use crate::options::{SetupError, TlsOptions};
 use crate::resume::{Session, Tickets};
@@ -63,6 +64,7 @@ pub(crate) struct FailedHandshake {
 #[derive(Clone)]
 pub(crate) struct TlsClient {
     pub(crate) provider: Arc<CryptoProvider>,
+    pub(crate) hello: Hello,
     trust: Arc<Trust>,
     identity: Option<Identity>,
     pub(crate) deviation: Option<Deviation>,
@@ -90,11 +92,12 @@ impl TlsClient {
                 return Err(bad("no PEM certificate found".to_owned()));
             }
         }
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let provider = Hello::Rustls.provider();
         let identity = options.client.as_ref().map(Identity::open);
         let trust = Trust::new(provider.signature_verification_algorithms).with(extra_certificates);
         Ok(Self {
             provider,
+            hello: Hello::Rustls,
             trust: Arc::new(trust),
             identity: identity.transpose()?,
             deviation: None,
@@ -115,7 +118,9 @@ impl TlsClient {
 
     pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
         let certificates = [self, other].map(|tls| tls.identity().map(Identity::certificate));
-        Arc::ptr_eq(&self.trust, &other.trust) && certificates[0] == certificates[1]
+        Arc::ptr_eq(&self.trust, &other.trust)
+            && certificates[0] == certificates[1]
+            && self.hello == other.hello
     }
 
     /// Returns a copy that also trusts these CAs.
@@ -175,6 +180,7 @@ impl TlsClient {
             Err(error) => {
                 let is_refused = session.client_cert.is_refused(&error);
                 let may_be_mismatch = legacy_tls::may_be_mismatch(&error);
+                let is_declined = legacy_tls::is_declined(&error);
                 let mut error = classify_handshake_error(&error);
                 if is_refused {
                     error.reason = Reason::AuthClientCertificate;
@@ -184,6 +190,7 @@ impl TlsClient {
                     error.detail.clone_from(problem);
                 }
                 error.tls = presented(&seen);
+                error.is_hello_declined = is_declined && error.tls.is_none();
                 if let Some(tls) = &mut error.tls {
                     tls.client_certificate = session.client_cert.outcome();
                 }
@@ -200,13 +207,14 @@ impl TlsClient {
     pub(crate) fn recorder(&self) -> Arc<Recorder> {
         Arc::new(Recorder::new(
             Arc::clone(&self.trust),
+            self.hello,
             self.deviation.clone(),
         ))
     }
 
     /// Returns a verifier for [`HandshakeMode::AnyKeyType`].
     pub(crate) fn any_key_recorder(&self) -> Arc<Recorder> {
-        Arc::new(Recorder::of_any_key(Arc::clone(&self.trust)))
+        Arc::new(Recorder::of_any_key(Arc::clone(&self.trust), self.hello))
     }
 
     pub(crate) fn session(

@@ -16,10 +16,11 @@ use x509::{
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use crate::diagnose;
 use crate::dialer::Dialer;
+use crate::hello::Hello;
 use crate::legacy_tls::UNSUPPORTED_KEY_SCHEMES;
 use crate::trust::Trust;
+use crate::{algorithms, diagnose};
 
 /// The maximum number of certificates that are reported for a chain.
 pub(crate) const MAX_CHAIN: usize = 8;
@@ -85,6 +86,7 @@ impl Deviation {
 #[derive(Debug)]
 pub(crate) struct Recorder {
     trust: Arc<Trust>,
+    hello: Hello,
     deviation: Option<Deviation>,
     /// The signature schemes that are offered although they cannot be verified.
     more_schemes: &'static [u16],
@@ -92,9 +94,10 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub(crate) fn new(trust: Arc<Trust>, deviation: Option<Deviation>) -> Self {
+    pub(crate) fn new(trust: Arc<Trust>, hello: Hello, deviation: Option<Deviation>) -> Self {
         Self {
             trust,
+            hello,
             deviation,
             more_schemes: &[],
             seen: Mutex::default(),
@@ -102,10 +105,10 @@ impl Recorder {
     }
 
     /// Returns a verifier that also asks for the key types that it then rejects as unsupported.
-    pub(crate) fn of_any_key(trust: Arc<Trust>) -> Self {
+    pub(crate) fn of_any_key(trust: Arc<Trust>, hello: Hello) -> Self {
         Self {
             more_schemes: &UNSUPPORTED_KEY_SCHEMES,
-            ..Self::new(trust, None)
+            ..Self::new(trust, hello, None)
         }
     }
 
@@ -165,7 +168,7 @@ impl ServerCertVerifier for Recorder {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = self.trust.algorithms.supported_schemes();
+        let mut schemes = self.hello.schemes();
         schemes.extend(self.more_schemes.iter().copied().map(SignatureScheme::from));
         schemes
     }
@@ -243,6 +246,8 @@ fn describe_parsed(der: &[u8], cert: &X509Certificate<'_>) -> Certificate {
         not_before: cert.validity().not_before.timestamp(),
         not_after: cert.validity().not_after.timestamp(),
         sha256: hex::encode(digest(&SHA256, der)),
+        key: Some(algorithms::key_type(cert)),
+        signature: Some(algorithms::signature_type(cert)),
     }
 }
 

@@ -25,6 +25,8 @@ pub enum Unusual {
     WithoutCredential,
     /// A request of an era that the server lacks.
     AbsentEra,
+    /// A handshake without ML-DSA, which a server without a classical certificate rejects.
+    ClassicalHandshake,
 }
 
 impl Unusual {
@@ -32,7 +34,7 @@ impl Unusual {
     #[must_use]
     pub const fn period(self) -> Duration {
         match self {
-            Self::WithoutCredential => Duration::from_hours(1),
+            Self::WithoutCredential | Self::ClassicalHandshake => Duration::from_hours(1),
             Self::LoginRequest | Self::ClientRequests => Duration::from_hours(6),
             Self::AbsentEra => Duration::from_hours(24),
         }

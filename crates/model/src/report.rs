@@ -1,5 +1,6 @@
 //! The report of one probe, shared by the command line, the agent and the API.
 
+mod algorithms;
 mod auth;
 mod call_number;
 mod network;
@@ -16,8 +17,9 @@ use crate::{
     CheckId, Era, ListKind, Outcome, Phase, Reason, Revision, Severity, Step, TargetUrl, Transport,
 };
 
+pub use algorithms::{KeyType, SignatureType};
 pub use call_number::CallNumber;
-pub use tls::{Certificate, ClientCertificate, Tls};
+pub use tls::{Certificate, ClassicalCertificate, ClassicalState, ClientCertificate, Tls};
 
 pub use network::{
     AddressReport, Alternative, CertificateFault, Difference, DifferenceKind, Edge, EdgeProvider,

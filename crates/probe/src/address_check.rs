@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use dial::{Dialer, Progress};
+use dial::{Dialer, Hello, Progress};
 use model::{Reason, Report};
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +28,7 @@ pub async fn handshake_at(
             connected.get_or_init(|| ());
         }
     };
+    let dialer = dialer.clone().imitating(Hello::Node);
     let dialing = dialer.dial(&endpoint, job.origin, job.alpn, &[], &watch);
     match tokio::time::timeout(timeout, dialing).await {
         Ok(result) => result.map(drop).map_err(|error| error.reason),

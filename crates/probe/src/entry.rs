@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::time::Instant;
 
-use dial::{Dialer, RebindingGuard};
+use dial::{Dialer, Hello, RebindingGuard};
 use mcp::EraRecord;
 use model::{Era, EraPolicy, Report, lacks_legacy_era};
 use tokio_util::sync::CancellationToken;
@@ -12,7 +12,7 @@ use crate::browser::{BrowserCheck, BrowserSupport};
 use crate::client_check::ClientSupport;
 use crate::clock::now;
 use crate::report::Survey;
-use crate::{Job, late_finding, login, other_era};
+use crate::{Job, classical, late_finding, login, other_era};
 
 /// Runs one probe like [`survey`], and returns only the report and the negotiation result, which
 /// is for use in an [`mcp::EraCache`].
@@ -29,8 +29,8 @@ pub async fn run(
 ///
 /// When `cancel` fires, the probe closes its sessions on the server and ends early.
 pub async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> Survey {
-    let dialer = &RebindingGuard::attach(dialer);
-    let began = now();
+    let dialer = &RebindingGuard::attach(dialer).imitating(Hello::Node);
+    let deadline = now() + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
     let checks_other_era = job.checks_other_era && job.plan.era == EraPolicy::Auto;
     let mut survey = match &job.clients {
         Some(check) => {
@@ -45,8 +45,11 @@ pub async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> S
         None => login::survey(dialer, job, cancel).await,
     };
 
+    if classical::applies_to(&survey.report) {
+        survey = check_classical(dialer, job, deadline, survey, cancel).await;
+    }
     if let Some(check) = &job.browser {
-        survey = check_browser(check, dialer, job, began, survey, cancel).await;
+        survey = check_browser(check, dialer, job, deadline, survey, cancel).await;
     }
 
     let report = &mut survey.report;
@@ -63,17 +66,30 @@ pub async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> S
     survey
 }
 
+/// Adds the check of the classical certificate to a probe, in the time that the probe has left.
+fn check_classical<'a>(
+    dialer: &'a Dialer,
+    job: &'a Job,
+    deadline: Instant,
+    mut survey: Survey,
+    cancel: &'a CancellationToken,
+) -> Erased<'a> {
+    Box::pin(async move {
+        classical::check(dialer, job, &mut survey, deadline, cancel).await;
+        survey
+    })
+}
+
 /// Adds the check of browsers to a probe, in the time that the probe has left.
 fn check_browser<'a>(
     check: &'a BrowserCheck,
     dialer: &'a Dialer,
     job: &'a Job,
-    began: Instant,
+    deadline: Instant,
     mut survey: Survey,
     cancel: &'a CancellationToken,
 ) -> Erased<'a> {
     Box::pin(async move {
-        let deadline = began + job.plan.total_timeout + job.plan.idle.unwrap_or_default();
         let started = now();
         let support = check.run(dialer, job, &survey, deadline, cancel).await;
 

@@ -11,6 +11,7 @@ use model::expect::HealthSpec;
 use crate::network::Network;
 
 use crate::browser::BrowserCheck;
+use crate::classical::ClassicalCheck;
 use crate::client_check::ClientCheck;
 use crate::contact::Contact;
 use crate::login::LoginWatch;
@@ -55,6 +56,8 @@ pub struct Job {
     pub clients: Option<ClientCheck>,
     /// The check of what a browser needs from the accepted origins.
     pub browser: Option<BrowserCheck>,
+    /// The check of the classical certificate, if the server presents an ML-DSA certificate.
+    pub classical: ClassicalCheck,
     /// Whether a required application reads only the first page of tools in the legacy era.
     pub requires_first_page: bool,
     /// Whether to check the era that the probe did not use, unless the user chose one.
@@ -64,7 +67,7 @@ pub struct Job {
 }
 
 impl Job {
-    /// Creates a job that only runs `plan`, without a credential or any further check.
+    /// Creates a job that only runs `plan`, without a credential or any further request.
     #[must_use]
     pub fn new(plan: Plan, origin: Origin, wall: jiff::Timestamp) -> Self {
         Self {
@@ -84,6 +87,7 @@ impl Job {
             login_watch: None,
             clients: None,
             browser: None,
+            classical: ClassicalCheck::default(),
             requires_first_page: false,
             checks_other_era: false,
             requires_advertised_eras: false,

@@ -94,7 +94,7 @@ pub(crate) struct State {
 
 impl Link {
     pub(crate) fn new(
-        mut dialer: Dialer,
+        dialer: Dialer,
         endpoint: Endpoint,
         origin: Origin,
         alpn: Alpn,
@@ -104,6 +104,7 @@ impl Link {
             observer: NetworkObserver::new(&endpoint, network),
             ..State::default()
         };
+        let mut dialer = dialer.imitating(dial::Hello::Node);
         let share = dialer.share();
         Self {
             deviation: Deviation::watch(&mut dialer),

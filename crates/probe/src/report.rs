@@ -25,6 +25,7 @@ use crate::results::CallResults;
 use crate::summary::summary;
 use crate::{http3_probe, late_finding, response};
 use certificates::check_certificates;
+pub(crate) use certificates::expiry_problem;
 pub use readings::Readings;
 
 /// Everything that one probe produced.

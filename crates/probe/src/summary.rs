@@ -5,7 +5,8 @@ use model::report::CheckReport;
 use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step, failure as failure_phrase};
 
 /// The checks whose detail says which users are affected.
-const EXPLAINED: [CheckId; 6] = [
+const EXPLAINED: [CheckId; 7] = [
+    CheckId::NetTls,
     CheckId::RpcNoError,
     CheckId::EraAnswered,
     CheckId::AuthChallenge,

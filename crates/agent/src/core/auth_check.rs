@@ -67,6 +67,10 @@ impl Core {
             login_watch: None,
             clients: None,
             browser: None,
+            classical: probe::ClassicalCheck {
+                may_reuse: true,
+                ..Default::default()
+            },
             requires_first_page: false,
             ..template.job(plan, &self.config.contact, telemetry::clock::wall())
         };

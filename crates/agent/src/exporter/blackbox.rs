@@ -102,12 +102,20 @@ fn write_tls(page: &mut Page, tls: &Tls) {
     if let Some(end) = tls.earliest_not_after {
         let help = "Earliest expiry in the presented certificate chain as a Unix timestamp, even \
                     if the chain was rejected";
-        page.gauge("probe_ssl_earliest_cert_expiry", help, end);
+        page.gauge(
+            "probe_ssl_earliest_cert_expiry",
+            help,
+            tls.or_earlier_classical(end),
+        );
     }
     if let Some(end) = tls.path_not_after {
         let help = "Earliest expiry among the presented certificates on the trusted path, \
                     excluding the root, as a Unix timestamp";
-        page.gauge("probe_ssl_last_chain_expiry_timestamp_seconds", help, end);
+        page.gauge(
+            "probe_ssl_last_chain_expiry_timestamp_seconds",
+            help,
+            tls.or_earlier_classical(end),
+        );
     }
     if let Some(version) = &tls.version {
         let help = "The negotiated TLS version";

@@ -103,12 +103,9 @@ mod tests {
 
     fn rejected(faults: &[CertificateFault]) -> Tls {
         let leaf = Certificate {
-            subject: String::new(),
-            issuer: String::new(),
-            names: Vec::new(),
             not_before: 1000,
             not_after: 9000,
-            sha256: String::new(),
+            ..Certificate::default()
         };
         Tls {
             chain: vec![leaf],

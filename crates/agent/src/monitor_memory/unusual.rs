@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use model::{Allowance, Report, Unusual};
-use probe::{BrowserCheck, BrowserSupport, ClientCheck, ClientSupport, Rejection};
+use probe::{
+    BrowserCheck, BrowserSupport, ClassicalCheck, ClassicalResult, ClientCheck, ClientSupport,
+    Rejection,
+};
 
 use super::era_checks::version_of;
 use crate::item::Item;
@@ -31,6 +34,8 @@ struct State {
     browser: Allowance,
     /// What stopped a browser in the latest check that had a result.
     browser_obstacle: Option<String>,
+    classical: Allowance,
+    classical_result: ClassicalResult,
 }
 
 impl UnusualRequests {
@@ -40,7 +45,8 @@ impl UnusualRequests {
             || template.login.is_some()
             || template.login_watch.is_some()
             || template.clients.is_some()
-            || template.browser.is_some();
+            || template.browser.is_some()
+            || self.0.contains_key(&item.monitor);
         sends_any.then(|| self.0.entry(item.monitor.clone()).or_default())
     }
 
@@ -94,6 +100,30 @@ impl UnusualRequests {
             .browser
             .is_due(Unusual::ClientRequests, state.released_at, now);
         is_due.then_some(check)
+    }
+
+    /// Returns what is known about the classical certificate, and whether its check can wait.
+    pub(crate) fn classical_check(&self, monitor: &str, now: Instant) -> ClassicalCheck {
+        let Some(state) = self.0.get(monitor) else {
+            return ClassicalCheck::default();
+        };
+        let kind = Unusual::ClassicalHandshake;
+        ClassicalCheck {
+            may_reuse: !state.classical.is_due(kind, state.released_at, now),
+            previous: state.classical_result.clone(),
+        }
+    }
+
+    /// Records a check of the classical certificate.
+    pub(crate) fn handle_classical_check(
+        &mut self,
+        monitor: &str,
+        result: ClassicalResult,
+        now: Instant,
+    ) {
+        let state = self.0.entry(monitor.to_owned()).or_default();
+        state.classical.record(result.needs_recheck, now);
+        state.classical_result = result;
     }
 
     /// Records the result of a browser check if the probe ran one, and adds a known obstacle to its report.
@@ -190,6 +220,26 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_classical_certificate_is_checked_hourly_and_while_it_has_a_fault() {
+        let start = tokio::time::Instant::now().into_std();
+        let minutes_with_a_check = |fault: std::ops::Range<u64>| {
+            let mut unusual = UnusualRequests::default();
+            Vec::from_iter((0..150).filter(|minute| {
+                let now = start + Duration::from_mins(*minute);
+                let is_due = !unusual.classical_check("docs", now).may_reuse;
+                if is_due {
+                    let mut result = ClassicalResult::default();
+                    result.needs_recheck = fault.contains(minute);
+                    unusual.handle_classical_check("docs", result, now);
+                }
+                is_due
+            }))
+        };
+        assert_eq!(minutes_with_a_check(0..0), [0, 60, 120]);
+        assert_eq!(minutes_with_a_check(30..63), [0, 60, 61, 62, 63, 123]);
+    }
 
     #[test]
     fn a_version_that_keeps_changing_is_one_release() {

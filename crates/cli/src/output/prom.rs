@@ -93,10 +93,12 @@ fn target_info(out: &mut Page, report: &Report, base_labels: &str) {
         out.sample(base_labels, tools);
     }
     let tls = report.connection.as_ref().and_then(|c| c.tls.as_ref());
-    if let Some(end) = tls.and_then(|tls| tls.earliest_not_after.or_else(|| earliest(&tls.chain))) {
+    if let Some(tls) = tls
+        && let Some(end) = tls.earliest_not_after.or_else(|| earliest(&tls.chain))
+    {
         let help = "Earliest expiry in the presented certificate chain as a Unix timestamp.";
         out.family("parallax_probe_tls_cert_expiry_timestamp_seconds", help);
-        out.sample(base_labels, end);
+        out.sample(base_labels, tls.or_earlier_classical(end));
     }
     if let (Some(era), Some(revision)) = (report.era, report.protocol_version) {
         let help =

@@ -52,7 +52,7 @@ fn system() -> Trust {
 }
 
 fn verify(trust: &Trust, chain: &[CertificateDer<'_>], host: &str, at: i64) -> Arc<Verification> {
-    let recorder = Recorder::new(Arc::new(trust.clone()), None);
+    let recorder = Recorder::new(Arc::new(trust.clone()), crate::Hello::Node, None);
     let at = UnixTime::since_unix_epoch(Duration::from_secs(at.unsigned_abs()));
     let name = host.try_into().unwrap();
     let result = recorder.verify_server_cert(&chain[0], &chain[1..], &name, &[], at);

@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use super::{Connection, Dialer, Progress, Watch};
 use crate::endpoint::Endpoint;
 use crate::error::DialError;
+use crate::hello::Hello;
 use crate::io::Io;
 use crate::legacy_tls::{self, Mismatch, Offer, Response, SUPPORTED};
 #[cfg(feature = "http3")]
@@ -30,6 +31,14 @@ pub(crate) enum Transport {
 }
 
 impl Dialer {
+    /// Makes the dialer send the `ClientHello` of another client.
+    #[must_use]
+    pub fn imitating(mut self, hello: Hello) -> Self {
+        self.tls.hello = hello;
+        self.tls.provider = hello.provider();
+        self
+    }
+
     /// Turns a stream to the server into a connection, with TLS if the endpoint uses it.
     pub(super) async fn secure(
         &self,
@@ -66,9 +75,11 @@ impl Dialer {
         mode: HandshakeMode<'_>,
     ) -> Result<Established, DialError> {
         let name = endpoint.server_name()?;
+        // A hello that omits ML-DSA on purpose needs no diagnosis.
+        let is_diagnosed = self.tls.hello != Hello::WithoutMlDsa;
         let error = match self.tls.handshake(stream, name, mode).await {
             Ok(established) => return Ok(established),
-            Err(failed) if failed.may_be_mismatch => failed.error,
+            Err(failed) if failed.may_be_mismatch && is_diagnosed => failed.error,
             Err(failed) => return Err(failed.error),
         };
         Err(self

@@ -17,14 +17,27 @@ pub(super) fn check_certificates(
 ) {
     let Some(tls) = &connection.tls else { return };
     let Some(end) = tls.not_after() else { return };
-    let left = end.saturating_sub(wall.as_second());
-    let margin = days.map_or_else(|| margin(&tls.chain, end), |days| i64::from(days) * 86_400);
-    let detail = format!(
-        "a certificate in the chain expires in {} d",
-        left.div_euclid(86_400)
+    let problem = expiry_problem(&tls.chain, end, days, wall);
+    let detail = problem.map(|problem| format!("a certificate in the chain {problem}"));
+    let (id, findings) = (CheckId::NetCertExpiry, sequence.findings_mut());
+    findings.demand(
+        detail.is_none(),
+        id,
+        Step::Close,
+        detail.unwrap_or_default(),
     );
-    let findings = sequence.findings_mut();
-    findings.demand(left >= margin, CheckId::NetCertExpiry, Step::Close, detail);
+}
+
+/// Returns a phrase such as "expires in 3 d" if `end` is too soon. `days` replaces the default margin.
+pub(crate) fn expiry_problem(
+    chain: &[Certificate],
+    end: i64,
+    days: Option<u32>,
+    wall: jiff::Timestamp,
+) -> Option<String> {
+    let left = end.saturating_sub(wall.as_second());
+    let margin = days.map_or_else(|| margin(chain, end), |days| i64::from(days) * 86_400);
+    (left < margin).then(|| format!("expires in {} d", left.div_euclid(86_400)))
 }
 
 /// Returns the warning margin in seconds, based on the lifetime of the certificate that expires at
@@ -43,12 +56,9 @@ mod tests {
 
     fn valid_for(days: i64, end: i64) -> Certificate {
         Certificate {
-            subject: String::new(),
-            issuer: String::new(),
-            names: Vec::new(),
             not_before: end - days * DAY,
             not_after: end,
-            sha256: String::new(),
+            ..Certificate::default()
         }
     }
 

@@ -10,6 +10,7 @@ use mcp::{
 use model::{CallLimit, Failure, Outcome, Phase, Report, Step};
 
 use crate::browser::BrowserSupport;
+use crate::classical::ClassicalResult;
 use crate::client_check::ClientSupport;
 use crate::login::WatchedLogin;
 use crate::results::CallResults;
@@ -28,6 +29,8 @@ pub struct Readings {
     pub is_own_limit: bool,
     /// Whether the failing response asks for a browser. It applies only to the reason `waf_challenge`.
     pub is_browser_challenge: bool,
+    /// The result of the check of the classical certificate, if the probe performed its handshake.
+    pub classical: Option<ClassicalResult>,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
     /// The number of the report's TCP retransmissions that no loss has caused.

@@ -17,6 +17,9 @@ impl Core {
 
         job.plan.paused_calls = self.memory.call_pauses.get(item, now()).cloned();
 
+        job.classical = self.memory.unusual.classical_check(&item.monitor, now());
+        job.classical.may_reuse |= !cause.runs_all_checks();
+
         let clients = self.memory.unusual.client_check(item, now());
         job.clients = clients.filter(|_| cause.runs_all_checks());
         if let Some(clients) = &mut job.clients {
