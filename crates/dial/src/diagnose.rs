@@ -18,6 +18,9 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::verify::{MAX_CHAIN, MAX_TEXT};
 
+/// The attribute by which a Merkle Tree Certificate names its issuer, `id-rdna-trustAnchorID`.
+const TRUST_ANCHOR_ID: &str = "1.3.6.1.5.5.7.25.3";
+
 /// Returns `true` if the server's certificate chains to a trusted CA through these intermediates at
 /// this time. The host name is ignored.
 pub(crate) type Trusts<'a> = &'a dyn Fn(&[CertificateDer<'_>], UnixTime) -> bool;
@@ -230,6 +233,12 @@ fn trust_fault(path: &[&X509Certificate<'_>]) -> (Fault, String) {
     let Some(last) = path.last() else {
         return (Fault::Malformed, "no certificate was sent".to_owned());
     };
+    let mut attributes = last.issuer().iter_attributes();
+    if attributes.any(|it| it.attr_type().to_id_string() == TRUST_ANCHOR_ID) {
+        let description = "the certificate is a Merkle Tree Certificate: the SDK clients cannot \
+                           verify one, so give them a classical certificate";
+        return (Fault::AuthorityUnknown, description.to_owned());
+    }
     let issuer = model::text::line(&last.issuer().to_string(), MAX_TEXT);
     if is_self_issued(last) {
         return if path.len() == 1 {

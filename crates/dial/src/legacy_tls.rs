@@ -13,6 +13,8 @@ use rustls::{AlertDescription, CipherSuite};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use crate::hello::ML_DSA_SCHEMES;
+
 /// What rustls implements, for error messages.
 pub(crate) const SUPPORTED: &str = "TLS 1.3, and TLS 1.2 with ECDHE and AES-GCM or ChaCha20";
 
@@ -52,6 +54,10 @@ const LEGACY_SUITES: [&[u16]; 5] = [
 const RENEGOTIATION_INFO: u16 = 0x00ff;
 /// The groups that rustls and OpenSSL share: X25519, P-256 and P-384.
 const GROUPS: [u16; 3] = [29, 23, 24];
+/// The post-quantum group that they share. It needs TLS 1.3.
+const X25519_MLKEM768: u16 = 0x11ec;
+/// The post-quantum groups that the SDK clients do not offer: those with P-256 and P-384, and ML-KEM alone.
+pub(crate) const RARE_GROUPS: [u16; 5] = [0x11eb, 0x11ed, 0x0200, 0x0201, 0x0202];
 /// The groups that only OpenSSL's clients offer: P-521, X448 and the finite fields of RFC 7919.
 pub(crate) const UNSUPPORTED_GROUPS: [u16; 7] = [25, 30, 256, 257, 258, 259, 260];
 /// The signature schemes of the key types that only OpenSSL's clients accept: Ed448 and RSA-PSS.
@@ -87,6 +93,8 @@ pub(crate) enum Mismatch {
     Suite(String),
     /// The server requires a key exchange group that rustls lacks.
     Group,
+    /// The server requires one of [`RARE_GROUPS`].
+    RareGroup,
     /// The server's key may be of a type that rustls lacks.
     KeyType,
 }
@@ -100,6 +108,8 @@ pub(crate) enum Offer {
     KeyTypes,
     /// The groups that rustls lacks.
     Groups,
+    /// The groups that OpenSSL's clients lack too.
+    RareGroups,
 }
 
 /// A server's first response to the `ClientHello` of [`offer`].
@@ -177,6 +187,8 @@ fn client_hello(name: &ServerName<'_>, offer: Offer, random: [u8; 32]) -> Vec<u8
     let (mut groups, mut schemes) = (GROUPS.to_vec(), SIGNATURE_SCHEMES.to_vec());
     let mut suites = [&MODERN_SUITES[..], &LEGACY_SUITES.concat()].concat();
     if offer >= Offer::KeyTypes {
+        groups.push(X25519_MLKEM768);
+        schemes.extend(ML_DSA_SCHEMES.map(u16::from));
         schemes.extend(UNSUPPORTED_KEY_SCHEMES);
         suites.extend(TLS_1_3_SUITES);
         // `supported_versions`, whose length has one byte, and an empty `key_share`. A server that
@@ -186,6 +198,9 @@ fn client_hello(name: &ServerName<'_>, offer: Offer, random: [u8; 32]) -> Vec<u8
     }
     if offer >= Offer::Groups {
         groups.extend(UNSUPPORTED_GROUPS);
+    }
+    if offer >= Offer::RareGroups {
+        groups.extend(RARE_GROUPS);
     }
     suites.push(RENEGOTIATION_INFO);
     // `supported_groups`, uncompressed `ec_point_formats`, `signature_algorithms` and

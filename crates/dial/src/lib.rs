@@ -84,5 +84,5 @@ pub use route::{LocalFailure, LocalFailures, has_route, lacks_route};
 pub use share::{ByteBudget, ByteShare};
 pub use sni::{Sni, SniError};
 pub use system::{SystemRoots, system_roots};
-pub use tls::Alpn;
+pub use tls::{Alpn, CHAIN_TOO_LARGE};
 pub use verify::Deviation;

@@ -9,7 +9,9 @@ use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{AlertDescription, CertificateError, ClientConfig, NamedGroup, RootCertStore};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, InvalidMessage, NamedGroup, RootCertStore,
+};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -24,6 +26,9 @@ use crate::resume::{Session, Tickets};
 use crate::roots::Roots;
 use crate::trust::Trust;
 use crate::verify::{Deviation, Recorder, Verification};
+
+/// Describes a handshake that exceeds the limit of rustls. OpenSSL's clients accept 100 KiB.
+pub const CHAIN_TOO_LARGE: &str = "the certificate chain exceeds the probe's limit of 64 KiB";
 
 /// Which application protocols to offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -304,6 +309,8 @@ pub(crate) fn classify_handshake_error(error: &io::Error) -> DialError {
                 Reason::TlsHandshake,
                 "the server closed the connection during the TLS handshake",
             ),
+            // rustls reports its full buffer in this way.
+            io::ErrorKind::InvalidData => DialError::new(Reason::TlsUnsupported, CHAIN_TOO_LARGE),
             _ => DialError::new(Reason::TlsHandshake, error.to_string()),
         };
     };
@@ -316,6 +323,9 @@ pub(crate) fn classify_handshake_error(error: &io::Error) -> DialError {
             Reason::TlsAlpn,
             "the server accepts neither h2 nor http/1.1".to_owned(),
         ),
+        rustls::Error::InvalidMessage(
+            InvalidMessage::HandshakePayloadTooLarge | InvalidMessage::CertificatePayloadTooLarge,
+        ) => (Reason::TlsUnsupported, CHAIN_TOO_LARGE.to_owned()),
         rustls::Error::InvalidMessage(_) => (
             Reason::TlsHandshake,
             format!("the server does not use TLS on this port: {detail}"),

@@ -62,6 +62,7 @@ enum Family {
     Ecdsa,
     Ed448,
     Dsa,
+    SlhDsa,
 }
 
 /// A public key that is strong enough for OpenSSL.
@@ -93,6 +94,7 @@ impl<'a> Key<'a> {
             "1.2.840.10045.2.1" if has_named_curve && key.len() > min_point => Family::Ecdsa,
             "1.3.101.113" => Family::Ed448,
             "1.2.840.10040.4.1" if key.len() >= RSA_BITS.start() / 8 => Family::Dsa,
+            _ if matches!(signature(algorithm), Some((Family::SlhDsa, _))) => Family::SlhDsa,
             _ => return None,
         };
         let mut bits = None;
@@ -152,6 +154,8 @@ fn signature(algorithm: &[u8]) -> Option<(Family, Option<&'static str>)> {
         ("2.16.840.1.101.3.4.3", 1..=8) => (Family::Dsa, Some("DSA")),
         ("2.16.840.1.101.3.4.3", 9..=12) => (Family::Ecdsa, Some("ECDSA and SHA-3")),
         ("2.16.840.1.101.3.4.3", 13..=16) => (Family::Rsa, Some("RSA and SHA-3")),
+        // These also identify the keys (RFC 9909).
+        ("2.16.840.1.101.3.4.3", 20..=31) => (Family::SlhDsa, Some("SLH-DSA")),
         ("1.3.101", 113) => (Family::Ed448, Some("Ed448")),
         _ => return None,
     })

@@ -177,3 +177,27 @@ async fn a_server_without_a_classical_certificate_is_healthy_with_a_note() {
     let classical = report.connection.unwrap().tls.unwrap().classical;
     assert_eq!(classical.unwrap().state, ClassicalState::Absent);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_server_that_fails_for_node_is_down_and_each_cause_is_named() {
+    let Some(servers) = Servers::start().await else {
+        return;
+    };
+    for (case, works, cause) in [
+        ("SLH-DSA root", true, "SLH-DSA"),
+        ("ML-DSA and P-521", true, "requires P-521"),
+        ("long chain", true, "64 KiB"),
+        ("Merkle tree", false, "Merkle Tree Certificate"),
+        ("SecP256r1MLKEM768", false, "enable X25519MLKEM768"),
+        ("SecP384r1MLKEM1024", false, "enable X25519MLKEM768"),
+        ("MLKEM768", false, "enable X25519MLKEM768"),
+        ("MLKEM1024", false, "enable X25519MLKEM768"),
+    ] {
+        assert_eq!(servers.clients_work(case)[0], works, "{case}");
+        let report = servers.probe(case).report().await;
+
+        let is_down = matches!(report.outcome, Outcome::Failed(_));
+        assert_eq!(is_down, !works, "{case}: {}", report.summary);
+        assert!(report.summary.contains(cause), "{case}: {}", report.summary);
+    }
+}

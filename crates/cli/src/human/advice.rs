@@ -8,7 +8,7 @@ mod tests;
 
 use std::time::Duration;
 
-use dial::RENEGOTIATION_REFUSED;
+use dial::{CHAIN_TOO_LARGE, RENEGOTIATION_REFUSED};
 use model::login::is_advertised;
 use model::report::{CertificateFault, ClientCertificate};
 use model::{CheckId, Class, Reason, Report, Step, cold_start};
@@ -18,6 +18,8 @@ const UNSUPPORTED_CHAIN: &str = "the server may work for other clients; to probe
     certificate chain with ECDSA P-384 or RSA keys and SHA-384 signatures";
 const NO_RENEGOTIATION: &str = "the server may work for other clients; to probe it, make it \
     request the client certificate in the first handshake";
+const SHORTER_CHAIN: &str = "the server may work for other clients; to probe it, make it send \
+    fewer intermediate certificates";
 const READ_LOG: &str = "read the server's log at the time of this probe";
 /// A step that has waited this long had about the timeout of real clients.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(55);
@@ -60,6 +62,7 @@ pub(crate) fn next_step(reason: Reason, report: &Report, given: &Circumstances) 
         Class::Ours if report.summary.contains(RENEGOTIATION_REFUSED) => {
             NO_RENEGOTIATION.to_owned()
         }
+        Class::Ours if report.summary.contains(CHAIN_TOO_LARGE) => SHORTER_CHAIN.to_owned(),
         Class::Ours
             if report
                 .connection

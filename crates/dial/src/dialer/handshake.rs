@@ -130,6 +130,13 @@ impl Dialer {
                  are limited to X25519, P-256 and P-384"
                     .to_owned(),
             ),
+            // Node.js and Python do not offer these groups either.
+            Mismatch::RareGroup => (
+                Reason::TlsHandshake,
+                "the server requires SecP256r1MLKEM768, SecP384r1MLKEM1024 or ML-KEM alone, which \
+                 the SDK clients do not offer; enable X25519MLKEM768 on the server"
+                    .to_owned(),
+            ),
             // The certificate shows the key type, and may have a fault that all clients reject.
             Mismatch::KeyType => {
                 let error = match transport {
@@ -179,7 +186,8 @@ impl Dialer {
             return hello.mismatch();
         }
         if let Response::Alert = send(Offer::Groups).await? {
-            return None;
+            let is_declined = matches!(send(Offer::RareGroups).await?, Response::Alert);
+            return (!is_declined).then_some(Mismatch::RareGroup);
         }
         // This offer differs from the accepted one only in its groups.
         if let Response::Alert = send(Offer::KeyTypes).await? {

@@ -10,11 +10,13 @@ use rustls::pki_types::ServerName;
 
 use super::{Intake, attempt, client_config, explain};
 use crate::error::DialError;
-use crate::legacy_tls::{Offer, Response, UNSUPPORTED_GROUPS};
+use crate::legacy_tls::{Offer, RARE_GROUPS, Response, UNSUPPORTED_GROUPS};
 use crate::tls::{Alpn, TlsClient};
 
 static GROUPS: LazyLock<[OfferedGroup; UNSUPPORTED_GROUPS.len()]> =
     LazyLock::new(|| UNSUPPORTED_GROUPS.map(|code| OfferedGroup(code.into())));
+static RARE: LazyLock<[OfferedGroup; RARE_GROUPS.len()]> =
+    LazyLock::new(|| RARE_GROUPS.map(|code| OfferedGroup(code.into())));
 
 /// A group that is offered without a key share. The handshake ends if the server selects it.
 #[derive(Debug)]
@@ -40,9 +42,11 @@ pub(crate) async fn send(
     intake: &Intake,
 ) -> Option<(Response, DialError)> {
     let mut tls = tls.clone();
-    if offer >= Offer::Groups {
-        let groups = GROUPS.iter().map(|group| group as &dyn SupportedKxGroup);
-        Arc::make_mut(&mut tls.provider).kx_groups.extend(groups);
+    for (level, groups) in [(Offer::Groups, &GROUPS[..]), (Offer::RareGroups, &RARE[..])] {
+        if offer >= level {
+            let groups = groups.iter().map(|group| group as &dyn SupportedKxGroup);
+            Arc::make_mut(&mut tls.provider).kx_groups.extend(groups);
+        }
     }
     let recorder = tls.any_key_recorder();
     let session = tls.session(Arc::clone(&recorder), Alpn::Http3).ok()?;
