@@ -8,7 +8,7 @@ mod timing;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use model::report::Tls;
+use model::report::{Cryptography, Tls};
 use model::{Report, Step, TraceId};
 use probe::Readings;
 use rpc::{
@@ -147,6 +147,8 @@ pub(crate) fn answerer(report: &Report) -> v1::Answerer {
     // change without adding information.
     let address = report.connection.as_ref().filter(|_| pop.is_none());
     let address = address.and_then(|connection| connection.address.parse::<SocketAddr>().ok());
+    let cryptography = tls.and_then(Cryptography::of);
+    let key_exchange = cryptography.and_then(|it| it.key_exchange);
     v1::Answerer {
         edge_provider: provider.to_owned(),
         edge_pop: truncate(pop.unwrap_or_default(), limits::MAX_NAME_BYTES),
@@ -163,6 +165,9 @@ pub(crate) fn answerer(report: &Report) -> v1::Answerer {
             .map(|transport| transport.to_string())
             .unwrap_or_default(),
         certificate_ends_at: tls.and_then(Tls::not_after).unwrap_or_default(),
+        key_exchange: key_exchange.map_or_else(String::new, |group| group.to_string()),
+        certificate_key: cryptography.map_or_else(String::new, |it| it.key.to_string()),
+        certificate_signature: cryptography.map_or_else(String::new, |it| it.signature.to_string()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The current verdict of a monitor, and the evidence for it.
 
+mod cryptography;
 mod region;
 mod trace;
 
@@ -20,6 +21,7 @@ use crate::rollout::Rollout;
 use crate::{
     FailedProbe, FailingShare, FieldError, Lenient, SlowRegion, Time, ToolLatency, Unwatched,
 };
+pub use cryptography::{RegionCryptography, mark_differing_cryptography};
 pub use region::{LastProbe, Latency, PreviousProtocol, RegionStatus};
 pub use trace::{AgentTrace, TraceComparison};
 

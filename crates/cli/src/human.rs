@@ -11,6 +11,7 @@ mod waterfall;
 
 pub(crate) use drift::changes;
 use model::report::CheckReport;
+use model::report::Cryptography;
 use model::{Outcome, Report, Severity, Step, ToolReview, Transport, login};
 
 use unicode_width::UnicodeWidthStr as _;
@@ -109,6 +110,10 @@ fn header(report: &Report, canvas: Canvas) -> String {
                 ""
             };
             facts.push(format!("TLS {version} {group}{kind}").trim_end().to_owned());
+            let certificate = Cryptography::of(tls);
+            facts.extend(
+                certificate.map(|it| format!("{} key signed with {}", it.key, it.signature)),
+            );
         }
     }
     if let Some(server) = report

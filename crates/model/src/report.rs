@@ -17,7 +17,7 @@ use crate::{
     CheckId, Era, ListKind, Outcome, Phase, Reason, Revision, Severity, Step, TargetUrl, Transport,
 };
 
-pub use algorithms::{KeyType, SignatureType};
+pub use algorithms::{Cryptography, KeyExchange, KeyType, SignatureType};
 pub use call_number::CallNumber;
 pub use tls::{Certificate, ClassicalCertificate, ClassicalState, ClientCertificate, Tls};
 

@@ -42,6 +42,20 @@ async fn new_monitor_exposes_latency_and_certificate_expiry_early() {
     let server_info = "parallax_server_info{monitor=\"docs\",era=\"legacy\",\
                   protocol_version=\"2025-11-25\",transport=\"streamable_http\"}";
     assert_eq!(coordinator.metric(server_info).await, Some(1.0));
+    // The testbed has rustls's default groups and P-256 certificates.
+    let tls_info = "parallax_probe_tls_info{monitor=\"docs\",region=\"eu\",key_exchange=\"X25519MLKEM768\",\
+                    certificate_key=\"P-256\",certificate_signature=\"ECDSA-SHA256\"}";
+    assert_eq!(coordinator.metric(tls_info).await, Some(1.0));
+    let algorithms = "X25519MLKEM768, P-256 key signed with ECDSA-SHA256";
+    let status = coordinator.cli().run("status docs").await;
+    assert!(
+        status
+            .stdout
+            .contains(&format!("TLS in eu: {algorithms}\n")),
+        "{status:?}"
+    );
+    let page = crate::web::page(&coordinator, "/ui/monitors/docs").await;
+    assert!(page.contains(&format!("TLS: {algorithms}")), "{page}");
     let lag = "parallax_coordinator_ingest_lag_seconds";
     assert!(coordinator.metric(lag).await.is_some());
 

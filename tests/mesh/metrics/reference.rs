@@ -11,7 +11,7 @@ use support::mesh::config;
 use crate::metrics::families;
 
 /// Labels whose values are user-chosen names, or too numerous to list.
-const UNLISTED_LABELS: [&str; 10] = [
+const UNLISTED_LABELS: [&str; 13] = [
     "target",
     "monitor",
     "region",
@@ -22,6 +22,9 @@ const UNLISTED_LABELS: [&str; 10] = [
     "version",
     "step",
     "protocol_version",
+    "key_exchange",
+    "certificate_key",
+    "certificate_signature",
 ];
 /// The placeholder for user-defined monitor labels.
 const USER_LABEL_PLACEHOLDER: &str = "label_team";

@@ -47,6 +47,9 @@ impl ResponderLog {
             address,
             transport,
             certificate_ends_at,
+            key_exchange,
+            certificate_key,
+            certificate_signature,
         } = answerer;
         let texts = [
             edge_provider,
@@ -56,6 +59,9 @@ impl ResponderLog {
             server_version,
             address,
             transport,
+            key_exchange,
+            certificate_key,
+            certificate_signature,
         ];
         (texts, certificate_ends_at).hash(&mut hasher);
         let hash = hasher.finish();

@@ -5,6 +5,7 @@ use model::{Outcome, RegionState};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::RegionCryptography;
 use crate::{Lenient, RegionPhases, Time};
 
 /// The state of a target as seen by the agents in one region.
@@ -25,6 +26,13 @@ pub struct RegionStatus {
     /// Earliest expiry among the server certificates that a client in this region depends on. Null
     /// if no certificate was seen.
     pub certificate_ends_at: Option<Time>,
+    /// The algorithms of the latest TLS handshakes. There are several if the region's agents differ.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cryptography: Vec<RegionCryptography>,
+    /// Whether `cryptography` differs from that of most regions. If no group of regions is the largest,
+    /// this is true for all. It has no effect on the verdict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cryptography_differs: bool,
     /// The latest probe of each agent in the region.
     pub agents: Vec<LastProbe>,
     /// Where the probes of `latency` spent their time.

@@ -1,5 +1,6 @@
 //! `parallax status`: shows the current verdicts of monitors, once or continuously.
 
+mod cryptography;
 mod findings;
 mod overview;
 mod past;
@@ -209,6 +210,7 @@ fn render_details(status: &Status) -> String {
     lines.push_str(&warnings(status));
     lines.push_str(&suspicion(status));
     lines.push_str(&certificate(&status.regions));
+    lines.push_str(&cryptography::render(&status.regions));
     if let Some(trace) = &status.trace {
         lines.push_str(&format!("trace: {}\n", prose(&trace.summary)));
     }

@@ -7,6 +7,7 @@ use api_types::agents::Disagreement;
 use api_types::health::ReplicaHealth;
 use contract::review as review_tools;
 use model::credential::{CredentialState, WallState};
+use model::report::{Cryptography, KeyExchange, KeyType, SignatureType};
 use model::verdict::Verdict;
 use model::{
     Era, Failure, Outcome, Phase, Reason, RegionState, Revision, Step, ToolReview, Transport,
@@ -210,7 +211,13 @@ fn row() -> anyhow::Result<Row> {
         Part::Phases,
         Part::RecentPhases(PhaseStatistic::Median),
     ];
+    let cryptography = Cryptography {
+        key_exchange: Some(KeyExchange::X25519MlKem768),
+        key: KeyType::P384,
+        signature: SignatureType::EcdsaSha384,
+    };
     Ok(Row {
+        cryptography: [cryptography].into(),
         protocols: eras.into_iter().map(protocols).collect(),
         certificate_expires_at: Some(jiff::Timestamp::UNIX_EPOCH),
         certificate_lifetime: Some(90 * 86_400),

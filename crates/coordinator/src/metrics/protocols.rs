@@ -1,10 +1,11 @@
-//! Metrics for the protocol versions and certificate expiry of targets.
+//! Metrics for the protocol versions, cryptography and certificate expiry of targets.
 
 use std::collections::BTreeSet;
 
 use model::Transport;
+use model::report::KeyExchange;
 
-use super::MetricsDetail::Standard;
+use super::MetricsDetail::{Full, Standard};
 use super::Result;
 use super::page::Page;
 use super::sink::{Family, Kind, Sink};
@@ -21,6 +22,12 @@ const LIFETIME: Family = Family {
     kind: Kind::Gauge,
     name: "parallax_probe_tls_cert_lifetime_seconds",
     help: "Length of the validity period of the TLS certificate that expires first in any region.",
+};
+const CRYPTOGRAPHY: Family = Family {
+    level: Full,
+    kind: Kind::Info,
+    name: "parallax_probe_tls",
+    help: "Key exchange group of the latest TLS handshakes in the region, and the key and signature of the server's certificate.",
 };
 const SERVER: Family = Family {
     level: Standard,
@@ -44,6 +51,27 @@ impl Page<'_> {
             let labels = [("monitor", monitor.name.as_str())];
             lifetime.map_or(Ok(()), |seconds| out.integer(&labels, seconds.into()))
         })?;
+        self.each_region(
+            out,
+            &CRYPTOGRAPHY,
+            Part::Cryptography,
+            |out, labels, row| {
+                let [monitor, region] = labels;
+                row.cryptography.iter().try_for_each(|one| {
+                    let labels = [
+                        monitor,
+                        region,
+                        (
+                            "key_exchange",
+                            one.key_exchange.map_or("", KeyExchange::as_str),
+                        ),
+                        ("certificate_key", one.key.as_str()),
+                        ("certificate_signature", one.signature.as_str()),
+                    ];
+                    out.integer(&labels, 1)
+                })
+            },
+        )?;
         self.each_monitor(out, &SERVER, Part::Protocols, |out, monitor| {
             let regions = monitor.regions.iter();
             let protocols: BTreeSet<_> = regions.flat_map(|row| &row.protocols).collect();

@@ -187,7 +187,7 @@ impl MonitorDetail {
             failures: Vec::new(),
             phases: view.regions.iter().filter_map(phases).collect(),
             p90_ms: view.regions.iter().filter_map(p90_ms).collect(),
-            regions: view.regions.into_iter().map(region).collect(),
+            regions: region_statuses(view.regions),
             verdict: view.verdict,
         };
         if !request.is_brief {
@@ -275,6 +275,12 @@ fn network_finding(finding: Finding, probes: &BTreeMap<&String, &LastProbe>) -> 
     listed
 }
 
+fn region_statuses(views: Vec<RegionView>) -> Vec<RegionStatus> {
+    let mut regions = Vec::from_iter(views.into_iter().map(region));
+    wire::mark_differing_cryptography(&mut regions);
+    regions
+}
+
 fn region(view: RegionView) -> RegionStatus {
     RegionStatus {
         region: view.name,
@@ -285,6 +291,8 @@ fn region(view: RegionView) -> RegionStatus {
         latency: view.percentiles.map(latency),
         phases: RegionPhases::default(),
         certificate_ends_at: view.certificate_expires_at.map(Time),
+        cryptography: view.cryptography.into_iter().map(Into::into).collect(),
+        cryptography_differs: false,
         agents: view
             .last_probes
             .into_iter()

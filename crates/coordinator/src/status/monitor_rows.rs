@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::ByPhase;
 use model::contract::ChangeClass;
+use model::report::Cryptography;
 use model::verdict::Verdict;
 use model::{Phase, RegionState, Step, ToolReview};
 use verdict::{Ms, Symptom};
@@ -24,6 +25,7 @@ pub(crate) enum Part {
     /// The state and the certificate expiry of each region.
     States,
     Protocols,
+    Cryptography,
     Duration,
     Phases,
     RecentPhases(PhaseStatistic),
@@ -122,6 +124,7 @@ pub(crate) struct Row {
     /// In microseconds, in the order of [`api_types::REGION_PHASES`].
     pub(crate) recent_phases: ByPhase<u64>,
     pub(crate) protocols: BTreeSet<ServerProtocol>,
+    pub(crate) cryptography: BTreeSet<Cryptography>,
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
     /// In seconds.
     pub(crate) certificate_lifetime: Option<u32>,
@@ -142,6 +145,7 @@ impl Row {
             phases: Vec::new(),
             recent_phases: ByPhase::default(),
             protocols: BTreeSet::new(),
+            cryptography: BTreeSet::new(),
             certificate_expires_at: None,
             certificate_lifetime: None,
         };
@@ -156,6 +160,7 @@ impl Row {
                     row.certificate_lifetime = region.certificate_lifetime();
                 }
                 Part::Protocols => row.protocols = region.protocols(),
+                Part::Cryptography => row.cryptography = region.cryptography(),
                 Part::Duration => {
                     row.duration.clone_from(region.duration());
                     row.exemplars.clone_from(region.exemplars());

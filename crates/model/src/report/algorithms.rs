@@ -1,4 +1,45 @@
-//! The algorithms of a certificate. The sets are closed, so that a server cannot choose a metric's label.
+//! The algorithms of a TLS handshake. The sets are closed, so that a server cannot choose a metric's label.
+
+use super::Tls;
+
+/// The algorithms that protect a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Cryptography {
+    /// `None` for QUIC, whose library does not expose it.
+    pub key_exchange: Option<KeyExchange>,
+    /// The key of the server's own certificate.
+    pub key: KeyType,
+    /// The signature of that certificate.
+    pub signature: SignatureType,
+}
+
+impl Cryptography {
+    /// Returns `None` unless the handshake has completed.
+    #[must_use]
+    pub fn of(tls: &Tls) -> Option<Self> {
+        tls.version.as_ref()?;
+        let leaf = tls.chain.first()?;
+        Some(Self {
+            key_exchange: tls.key_exchange.as_ref().and_then(|name| name.parse().ok()),
+            key: leaf.key?,
+            signature: leaf.signature?,
+        })
+    }
+}
+
+crate::closed_words! {
+    /// A key exchange group that probes offer, by its IANA name.
+    pub enum KeyExchange ("key exchange group") {
+        /// The post-quantum hybrid of X25519 and ML-KEM-768.
+        X25519MlKem768 = "X25519MLKEM768",
+        /// X25519.
+        X25519 = "X25519",
+        /// The curve P-256.
+        P256 = "secp256r1",
+        /// The curve P-384.
+        P384 = "secp384r1",
+    }
+}
 
 crate::closed_words! {
     /// The type of a certificate's public key.

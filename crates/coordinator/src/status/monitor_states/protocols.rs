@@ -1,8 +1,9 @@
-//! The protocol versions and certificate expiry that a region's agents last observed.
+//! The protocol versions, cryptography and certificate expiry that a region's agents last observed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use model::report::Cryptography;
 use model::{Era, Revision, Transport};
 
 use super::probes::Probe;
@@ -46,6 +47,13 @@ impl Region {
             .filter_map(|probe| probe.responder.as_ref())
             .filter(|responder| responder.certificate_expires_at == Some(expiry))
             .find_map(|responder| responder.certificate_lifetime)
+    }
+
+    /// Returns the algorithms of each agent's latest handshake.
+    pub(crate) fn cryptography(&self) -> BTreeSet<Cryptography> {
+        self.active_probes()
+            .filter_map(|probe| probe.responder.as_ref()?.cryptography)
+            .collect()
     }
 
     /// Returns the protocols that the server uses for this region. There can be several if its

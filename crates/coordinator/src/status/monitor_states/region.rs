@@ -1,8 +1,10 @@
 //! One region of one monitor: its counters, latencies and each agent's latest probe.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use api_types::ByPhase;
+use model::report::Cryptography;
 use model::{Outcome, Phase, RegionState, Step};
 use rpc::v1;
 use verdict::Ms;
@@ -45,6 +47,7 @@ pub(crate) struct RegionView {
     pub(crate) last_probe_at: Option<jiff::Timestamp>,
     pub(crate) percentiles: Option<Percentiles>,
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
+    pub(crate) cryptography: BTreeSet<Cryptography>,
     pub(crate) last_probes: Vec<(String, LastProbe)>,
 }
 
@@ -235,6 +238,7 @@ impl Region {
             last_probe_at: self.probes.iter().map(|probe| probe.started_at).max(),
             percentiles: self.recent.percentiles(now),
             certificate_expires_at: self.certificate_expires_at(),
+            cryptography: self.cryptography(),
             last_probes: self.last_probes().collect(),
         }
     }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::instance::MAX_NAME;
-use model::report::{Edge, ServerInfo};
+use model::report::{Cryptography, Edge, ServerInfo};
 use model::{Class, Outcome, Reason, Transport};
 use rpc::v1;
 
@@ -28,6 +28,7 @@ pub(crate) struct Responder {
     pub(crate) certificate_expires_at: Option<jiff::Timestamp>,
     /// The lifetime of that certificate in seconds, if it is short.
     pub(crate) certificate_lifetime: Option<u32>,
+    pub(crate) cryptography: Option<Cryptography>,
 }
 
 impl Responder {
@@ -57,6 +58,7 @@ impl Responder {
                 id: given(&sent.edge_id),
             }),
             certificate_lifetime: None,
+            cryptography: cryptography(sent),
             address: sent.address.parse().ok(),
             transport: sent.transport.parse().ok(),
             certificate_expires_at: (sent.certificate_ends_at != 0)
@@ -70,6 +72,9 @@ impl Responder {
     pub(super) fn inherit(mut new: Arc<Self>, known: &Self) -> Arc<Self> {
         let transport = new.transport.or(known.transport);
         let expires_at = new.certificate_expires_at.or(known.certificate_expires_at);
+        if new.cryptography.is_none() && known.cryptography.is_some() {
+            Arc::make_mut(&mut new).cryptography = known.cryptography;
+        }
         if (transport, expires_at) != (new.transport, new.certificate_expires_at) {
             let new = Arc::make_mut(&mut new);
             if new.certificate_expires_at.is_none() {
@@ -96,6 +101,18 @@ impl Responder {
     pub(super) fn instance_name(&self) -> Option<String> {
         self.instance.as_deref().map(truncate_start)
     }
+}
+
+/// Returns `None` without a completed handshake, or for an algorithm that this version does not know.
+fn cryptography(sent: &v1::Answerer) -> Option<Cryptography> {
+    if sent.certificate_key.is_empty() {
+        return None;
+    }
+    Some(Cryptography {
+        key_exchange: sent.key_exchange.parse().ok(),
+        key: sent.certificate_key.parse().ok()?,
+        signature: sent.certificate_signature.parse().ok()?,
+    })
 }
 
 /// Returns `true` if the target sent an HTTP response, in which an edge could have named itself.
