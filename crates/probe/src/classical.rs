@@ -16,7 +16,7 @@ use crate::report::expiry_problem;
 use crate::{Job, Survey, driver, late_finding};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-const CLIENTS: &str = "clients without ML-DSA, such as Python with OpenSSL before 3.5";
+const CLIENTS: &str = "Python with OpenSSL before 3.5 and other clients without ML-DSA";
 
 /// The settings of a check.
 #[derive(Debug, Clone, Default)]
@@ -137,7 +137,7 @@ fn finding(certificate: &ClassicalCertificate, job: &Job) -> Option<Finding> {
         }
         ClassicalState::Rejected => {
             let cause = certificate.detail.as_deref().unwrap_or_default();
-            let detail = format!("{CLIENTS}, reject the classical certificate: {cause}");
+            let detail = format!("{CLIENTS} reject the classical certificate: {cause}");
             (CheckId::NetTls, detail)
         }
         ClassicalState::Valid => {

@@ -1,12 +1,11 @@
 //! Describes a report in one line.
 
 use model::login::is_only_login;
-use model::report::CheckReport;
+use model::report::{CheckReport, ClassicalState};
 use model::{CheckId, Client, Failure, Outcome, Reason, Report, Step, failure as failure_phrase};
 
 /// The checks whose detail says which users are affected.
-const EXPLAINED: [CheckId; 7] = [
-    CheckId::NetTls,
+const EXPLAINED: [CheckId; 6] = [
     CheckId::RpcNoError,
     CheckId::EraAnswered,
     CheckId::AuthChallenge,
@@ -80,8 +79,13 @@ pub fn check_naming_clients(report: &Report) -> Option<&CheckReport> {
     let Outcome::Degraded { checks: violated } = &report.outcome else {
         return None;
     };
+    let tls = report.connection.as_ref().and_then(|it| it.tls.as_ref());
+    let classical = tls.and_then(|tls| tls.classical.as_ref());
+    let is_classical_rejected = classical.is_some_and(|it| it.state == ClassicalState::Rejected);
+
     report.checks.iter().find(|check| {
-        let breaks_client = Client::ALL.iter().any(|client| check.breaks(*client));
+        let breaks_client = Client::ALL.iter().any(|client| check.breaks(*client))
+            || (check.id == CheckId::NetTls && is_classical_rejected);
         violated.contains(&check.id)
             && check.detail.is_some()
             && (EXPLAINED.contains(&check.id) || breaks_client)
