@@ -4,6 +4,7 @@ mod certificates;
 mod closing;
 mod legacy;
 mod post_quantum;
+mod versions;
 
 use std::io::Write as _;
 

@@ -19,6 +19,7 @@ mod guard;
 mod listen;
 mod mcp_metrics;
 mod page;
+mod periodic;
 mod probing;
 mod rate_limit;
 mod reload;
@@ -81,6 +82,7 @@ pub(crate) struct Exporter {
     /// The part of each origin's budget that `/probe` requests have used.
     probe_budget: Mutex<Budget>,
     eras: Mutex<EraMemory>,
+    periodic: Mutex<periodic::Endpoints>,
     cache: Mutex<ResultCache>,
     /// Limits the number of concurrent probes.
     permits: Arc<Semaphore>,
@@ -130,6 +132,7 @@ impl Exporter {
             metrics,
             origins,
             probe_budget: Mutex::default(),
+            periodic: Mutex::default(),
             eras: Mutex::new(EraMemory::new(MAX_CACHED_ERAS)),
             cache: Mutex::default(),
             permits: Arc::new(Semaphore::new(probing::MAX_PROBES)),

@@ -16,6 +16,7 @@ pub(crate) fn step(step: Step, phases: &[(Phase, u64)]) -> StepReport {
         phases_us,
         warm: false,
         exchanges: 1,
+        untimed_exchanges: 0,
         http_status: Some(200),
         content_type: None,
         rpc_code: None,

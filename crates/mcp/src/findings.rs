@@ -70,6 +70,8 @@ pub struct Findings {
     /// The latest `Date` header as the time since the Unix epoch, and when it arrived.
     server_date: Option<(Duration, std::time::Instant)>,
     pub(crate) untimed: Duration,
+    /// The first step whose response came in a new coding that was requested.
+    pub new_coding_in: Option<Step>,
     /// Describes the tools that are not on the first page.
     pub(crate) later_tools: Option<String>,
     checks: BTreeMap<CheckId, CheckState>,

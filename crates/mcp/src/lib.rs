@@ -62,7 +62,7 @@ pub use model::challenge;
 pub use negotiate::LISTS_BOTH_ERAS;
 pub use plan::{ClientInfo, Plan, ToolCall};
 pub use quota::{Quota, QuotaLog, stated_quota};
-pub use request::WIDGET_TYPE;
+pub use request::{Codings, WIDGET_TYPE};
 pub use retry_after::retry_after;
 pub use sequence::Sequence;
 pub use sequence::depth::Depth;

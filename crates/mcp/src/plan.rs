@@ -154,6 +154,8 @@ pub struct Plan {
     pub paused_calls: Option<PausedCalls>,
     /// Whether [`Self::trace`] is also sent as the HTTP header `traceparent`.
     pub sends_trace_header: bool,
+    /// The content codings to request if the URL is `https`.
+    pub codings: crate::Codings,
 }
 
 impl Plan {
@@ -200,6 +202,7 @@ impl Plan {
             list_wait: ListWait::NEVER,
             paused_calls: None,
             sends_trace_header: false,
+            codings: crate::Codings::WithNew,
         }
     }
 

@@ -27,8 +27,23 @@ pub(crate) const SESSION_ID: HeaderName = HeaderName::from_static("mcp-session-i
 /// The media type of a widget (MCP Apps).
 pub const WIDGET_TYPE: &str = "text/html;profile=mcp-app";
 
-/// The content codings that both official SDK clients accept.
-const CODINGS: HeaderValue = HeaderValue::from_static("gzip, deflate");
+/// The content codings that a request accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Codings {
+    /// Those that both official SDK clients accept.
+    Common,
+    /// Also the *new* codings, Brotli and Zstandard, which Node.js accepts over HTTPS.
+    WithNew,
+}
+
+impl Codings {
+    pub(crate) const fn header(self) -> HeaderValue {
+        HeaderValue::from_static(match self {
+            Self::Common => "gzip, deflate",
+            Self::WithNew => "br, gzip, deflate, zstd",
+        })
+    }
+}
 
 /// The initial capacity of a request's body. It fits a modern request without arguments.
 const USUAL_BODY_BYTES: usize = 384;
@@ -44,6 +59,7 @@ pub(crate) struct ProtocolState {
     /// The URL that requests are sent to.
     pub(crate) endpoint: Url,
     pub(crate) client: ClientInfo,
+    pub(crate) codings: Codings,
     /// Whether to declare the elicitation capability. True if the plan answers any input request.
     pub(crate) declares_elicitation: bool,
     /// Whether to declare the MCP Apps extension.
@@ -175,7 +191,7 @@ impl ProtocolState {
     pub(crate) fn stream(&self) -> Request {
         let mut headers = HeaderMap::new();
         headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
-        headers.insert(ACCEPT_ENCODING, CODINGS);
+        headers.insert(ACCEPT_ENCODING, self.codings.header());
         Request {
             method: Method::GET,
             url: self.endpoint.clone(),
@@ -208,7 +224,7 @@ impl ProtocolState {
             "application/json, text/event-stream"
         };
         headers.insert(ACCEPT, HeaderValue::from_static(accept));
-        headers.insert(ACCEPT_ENCODING, CODINGS);
+        headers.insert(ACCEPT_ENCODING, self.codings.header());
         // Clients send this header even for the revisions that do not define it.
         if let Some(revision) = self.revision
             && self.transport == Transport::StreamableHttp
@@ -262,6 +278,7 @@ mod tests {
 
     fn protocol(era: Era, revision: Option<Revision>) -> ProtocolState {
         ProtocolState {
+            codings: Codings::Common,
             era,
             transport: Transport::StreamableHttp,
             revision,

@@ -21,6 +21,7 @@ mod input;
 pub(crate) mod list_changes;
 mod listener;
 mod missing_tool;
+mod new_codings;
 mod origins;
 mod outcome;
 pub(crate) mod paused_calls;

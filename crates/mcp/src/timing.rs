@@ -34,6 +34,12 @@ impl Timer {
         }
     }
 
+    /// Ends the current phase without counting it, and returns its duration.
+    pub(crate) fn discard(&mut self, now: Instant) -> Duration {
+        let since = self.running.take().map_or(now, |(_, since)| since);
+        now.saturating_duration_since(since)
+    }
+
     /// Returns `true` if the step has entered any phase.
     pub(crate) const fn has_begun(&self) -> bool {
         self.last.is_some()

@@ -27,6 +27,8 @@ pub enum Unusual {
     AbsentEra,
     /// A handshake without ML-DSA, which a server without a classical certificate rejects.
     ClassicalHandshake,
+    /// The first request again, over HTTP/1.1.
+    Http1Request,
 }
 
 impl Unusual {
@@ -34,7 +36,9 @@ impl Unusual {
     #[must_use]
     pub const fn period(self) -> Duration {
         match self {
-            Self::WithoutCredential | Self::ClassicalHandshake => Duration::from_hours(1),
+            Self::WithoutCredential | Self::ClassicalHandshake | Self::Http1Request => {
+                Duration::from_hours(1)
+            }
             Self::LoginRequest | Self::ClientRequests => Duration::from_hours(6),
             Self::AbsentEra => Duration::from_hours(24),
         }

@@ -51,7 +51,7 @@ pub use validation::{FieldError, MAX_REQUESTS_PER_MINUTE, call_problems, is_id, 
 pub(crate) use warnings::is_variable_name;
 pub use warnings::metric_label_name;
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

@@ -228,6 +228,7 @@ impl StepReport {
             total_us: 0,
             warm: true,
             exchanges: 0,
+            untimed_exchanges: 0,
             http_status: None,
             content_type: None,
             rpc_code: None,
@@ -285,6 +286,10 @@ pub struct StepReport {
     /// Number of HTTP requests in the step. Pagination or a retry with another version increases
     /// it.
     pub exchanges: u32,
+    /// How many of them add nothing to the step's time, because the probe went on without a response.
+    /// That can be the `GET` stream.
+    #[serde(default, skip_serializing_if = "crate::monitor::is_default")]
+    pub untimed_exchanges: u32,
     /// HTTP status of the last response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_status: Option<u16>,

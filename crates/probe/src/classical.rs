@@ -12,20 +12,12 @@ use model::{CheckId, Report, Severity};
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
+use crate::periodic::Periodic;
 use crate::report::expiry_problem;
 use crate::{Job, Survey, driver, late_finding};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const CLIENTS: &str = "Python with OpenSSL before 3.5 and other clients without ML-DSA";
-
-/// The settings of a check.
-#[derive(Debug, Clone, Default)]
-pub struct ClassicalCheck {
-    /// Whether the probe may report `previous` instead of performing a handshake.
-    pub may_reuse: bool,
-    /// The result of the latest check.
-    pub previous: ClassicalResult,
-}
 
 /// The result of a check.
 #[derive(Debug, Clone, Default)]
@@ -33,7 +25,7 @@ pub struct ClassicalResult {
     /// What the latest handshake with a result has shown.
     certificate: Option<Box<ClassicalCertificate>>,
     /// Whether the check has degraded the probe, or had no result.
-    pub needs_recheck: bool,
+    pub(crate) needs_recheck: bool,
 }
 
 /// A violation that the classical certificate causes.
@@ -63,10 +55,10 @@ pub(crate) async fn check(
     deadline: Instant,
     cancel: &CancellationToken,
 ) {
-    let ClassicalCheck {
+    let Periodic {
         may_reuse,
         previous,
-    } = &job.classical;
+    } = &job.periodic.classical;
     let degrades = |certificate: Option<&ClassicalCertificate>| {
         let finding = certificate.and_then(|certificate| finding(certificate, job));
         finding.is_some_and(|finding| finding.degrades)
@@ -77,8 +69,7 @@ pub(crate) async fn check(
     let has_succeeded = survey.report.outcome.reason().is_none();
 
     if has_succeeded && (!may_reuse || is_newly_due) {
-        let started = now();
-        let deadline = deadline.min(started + HANDSHAKE_TIMEOUT);
+        let deadline = deadline.min(now() + HANDSHAKE_TIMEOUT);
         let handshake =
             tokio::time::timeout_at(deadline.into(), handshake(dialer, job, &survey.report));
         let found = cancel.run_until_cancelled(handshake).await;
@@ -86,7 +77,6 @@ pub(crate) async fn check(
 
         let needs_recheck = found.is_none() || degrades(found.as_ref());
         certificate = found.map(Box::new).or(certificate);
-        survey.readings.untimed += now().saturating_duration_since(started);
         survey.readings.classical = Some(ClassicalResult {
             certificate: certificate.clone(),
             needs_recheck,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use auth::Authorizer;
 use dial::{Dialer, EgressProxy, Endpoint};
-use http::header::USER_AGENT;
-use mcp::{Depth, Sequence};
+use http::header::{ACCEPT_ENCODING, USER_AGENT};
+use mcp::{Codings, Depth, Sequence};
 use model::report::AuthStep;
 use model::{Reason, Report, Step, TargetUrl};
 use tokio_util::sync::CancellationToken;
@@ -244,6 +244,10 @@ async fn drive_sequence(
     plan.is_proxied = blames_proxy && endpoint.as_ref().is_some_and(|to| to.proxy().is_some());
     let wall = job.wall.duration_since(jiff::Timestamp::UNIX_EPOCH);
     plan.wall = Duration::try_from(wall).ok();
+    // Node.js has no HTTP/3, and such a server may have no TCP port for the check of Python's codings.
+    if job.headers.contains_key(ACCEPT_ENCODING) || job.alpn == dial::Alpn::Http3 {
+        plan.codings = Codings::Common;
+    }
     let mut secrets = redact::secrets(job);
     let mut headers = job.headers.clone();
     headers
@@ -258,8 +262,9 @@ async fn drive_sequence(
     let (mut health, mut challenges) = (None, None);
     if let Some(endpoint) = endpoint {
         let mut link = Link::new(dialer.clone(), endpoint, job.origin, job.alpn, &job.network);
-        link.spreads_session =
-            check.is_some() && depth != Depth::Widgets && plan.era == model::EraPolicy::Legacy;
+        link.spreads_session = check.is_some()
+            && !matches!(depth, Depth::FirstRequest | Depth::Tools | Depth::Widgets)
+            && plan.era == model::EraPolicy::Legacy;
         link.spreads_stateless = depth == Depth::Shifted;
         let mut driver = EventLoop::new(link, https_link(dialer, job), headers);
         // The health check runs concurrently, so it does not use up the sequence's time.

@@ -8,11 +8,11 @@ use mcp::EraRecord;
 use model::{Era, EraPolicy, Report, lacks_legacy_era};
 use tokio_util::sync::CancellationToken;
 
-use crate::browser::{BrowserCheck, BrowserSupport};
+use crate::browser::BrowserSupport;
 use crate::client_check::ClientSupport;
 use crate::clock::now;
 use crate::report::Survey;
-use crate::{Job, classical, late_finding, login, other_era};
+use crate::{Job, classical, http1, late_finding, login, other_era};
 
 /// Runs one probe like [`survey`], and returns only the report and the negotiation result, which
 /// is for use in an [`mcp::EraCache`].
@@ -45,12 +45,7 @@ pub async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> S
         None => login::survey(dialer, job, cancel).await,
     };
 
-    if classical::applies_to(&survey.report) {
-        survey = check_classical(dialer, job, deadline, survey, cancel).await;
-    }
-    if let Some(check) = &job.browser {
-        survey = check_browser(check, dialer, job, deadline, survey, cancel).await;
-    }
+    survey = check_afterwards(dialer, job, deadline, survey, cancel).await;
 
     let report = &mut survey.report;
     let has_legacy_era =
@@ -66,23 +61,8 @@ pub async fn survey(dialer: &Dialer, job: &Job, cancel: &CancellationToken) -> S
     survey
 }
 
-/// Adds the check of the classical certificate to a probe, in the time that the probe has left.
-fn check_classical<'a>(
-    dialer: &'a Dialer,
-    job: &'a Job,
-    deadline: Instant,
-    mut survey: Survey,
-    cancel: &'a CancellationToken,
-) -> Erased<'a> {
-    Box::pin(async move {
-        classical::check(dialer, job, &mut survey, deadline, cancel).await;
-        survey
-    })
-}
-
-/// Adds the check of browsers to a probe, in the time that the probe has left.
-fn check_browser<'a>(
-    check: &'a BrowserCheck,
+/// Adds the checks that follow a probe's session, in the time that it has left. They are not timed.
+fn check_afterwards<'a>(
     dialer: &'a Dialer,
     job: &'a Job,
     deadline: Instant,
@@ -91,12 +71,19 @@ fn check_browser<'a>(
 ) -> Erased<'a> {
     Box::pin(async move {
         let started = now();
-        let support = check.run(dialer, job, &survey, deadline, cancel).await;
-
-        if let Some(BrowserSupport::Blocked(cause)) = &support {
-            check.report(cause, &mut survey.report);
+        if classical::applies_to(&survey.report) {
+            Box::pin(classical::check(dialer, job, &mut survey, deadline, cancel)).await;
         }
-        survey.readings.browser = support;
+        if let Some(check) = &job.browser {
+            let support = Box::pin(check.run(dialer, job, &survey, deadline, cancel)).await;
+            if let Some(BrowserSupport::Blocked(cause)) = &support {
+                check.report(cause, &mut survey.report);
+            }
+            survey.readings.browser = support;
+        }
+        if http1::applies_to(job, &survey) {
+            Box::pin(http1::check(dialer, job, &mut survey, deadline, cancel)).await;
+        }
         survey.readings.untimed += now().saturating_duration_since(started);
         survey
     })

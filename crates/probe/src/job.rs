@@ -11,10 +11,10 @@ use model::expect::HealthSpec;
 use crate::network::Network;
 
 use crate::browser::BrowserCheck;
-use crate::classical::ClassicalCheck;
 use crate::client_check::ClientCheck;
 use crate::contact::Contact;
 use crate::login::LoginWatch;
+use crate::periodic::PeriodicChecks;
 
 /// A probe to run.
 #[derive(Debug, Clone)]
@@ -56,8 +56,8 @@ pub struct Job {
     pub clients: Option<ClientCheck>,
     /// The check of what a browser needs from the accepted origins.
     pub browser: Option<BrowserCheck>,
-    /// The check of the classical certificate, if the server presents an ML-DSA certificate.
-    pub classical: ClassicalCheck,
+    /// The checks that a monitor runs only from time to time.
+    pub periodic: PeriodicChecks,
     /// Whether a required application reads only the first page of tools in the legacy era.
     pub requires_first_page: bool,
     /// Whether to check the era that the probe did not use, unless the user chose one.
@@ -87,7 +87,7 @@ impl Job {
             login_watch: None,
             clients: None,
             browser: None,
-            classical: ClassicalCheck::default(),
+            periodic: PeriodicChecks::default(),
             requires_first_page: false,
             checks_other_era: false,
             requires_advertised_eras: false,

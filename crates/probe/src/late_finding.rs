@@ -1,8 +1,8 @@
 //! Adds a finding to a report that is already complete.
 
-use mcp::Quota;
+use mcp::{Plan, Quota};
 use model::report::CheckReport;
-use model::{CheckId, Outcome, Report, Severity};
+use model::{CheckId, Client, Outcome, Report, Severity};
 
 /// Records a violation that cannot fail the probe, unless the check already has one that is as severe.
 pub(crate) fn add(report: &mut Report, id: CheckId, degrades: bool, detail: String) {
@@ -38,6 +38,24 @@ pub(crate) fn add(report: &mut Report, id: CheckId, degrades: bool, detail: Stri
         | Outcome::Degraded { .. }
         | Outcome::Failed(_)
         | Outcome::Inconclusive { .. } => {}
+    }
+    report.summary = crate::summary(report);
+}
+
+/// Records a violation that makes one family of clients fail.
+pub(crate) fn break_client(
+    report: &mut Report,
+    plan: &Plan,
+    client: Client,
+    id: CheckId,
+    detail: String,
+) {
+    let degrades = plan.severities.get(&id) != Some(&Severity::Note);
+    add(report, id, degrades, detail);
+
+    let mut checks = report.checks.iter_mut();
+    if let Some(check) = checks.find(|check| check.id == id && !check.breaks(client)) {
+        check.source = format!("{}; {}", check.source, client.source());
     }
     report.summary = crate::summary(report);
 }

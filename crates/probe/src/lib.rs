@@ -32,6 +32,7 @@ mod h3;
 #[path = "h3/disabled.rs"]
 mod h3;
 mod health;
+mod http1;
 mod http3_probe;
 mod job;
 mod late_finding;
@@ -41,6 +42,7 @@ mod meter;
 mod network;
 mod observer;
 mod other_era;
+mod periodic;
 mod proxy_hint;
 mod redact;
 mod report;
@@ -56,7 +58,6 @@ pub use access::challenge;
 pub use address_check::{handshake_at, probe_at};
 pub use auth::{LoginCheck, LoginMemory};
 pub use browser::{BrowserCheck, BrowserSupport};
-pub use classical::{ClassicalCheck, ClassicalResult};
 pub use client_check::{ClientCheck, ClientSupport, Rejection};
 pub use contact::{Contact, ContactError};
 pub use entry::{run, survey};
@@ -69,6 +70,7 @@ pub use network::{HostHeader, HostHeaderError, Network};
 pub use other_era::{
     EraFailure, ListDifference, OtherEra, check_other_era, follow_up_era, may_be_modern_fault,
 };
+pub use periodic::{PeriodicChecks, PeriodicMemory};
 pub use proxy_hint::ignored_proxy_variable;
 pub use redact::has_credential;
 pub use report::{Readings, Survey};

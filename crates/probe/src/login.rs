@@ -259,6 +259,7 @@ fn fail(report: &mut Report, failure: LoginFailure, total_us: u64) {
         total_us,
         warm: false,
         exchanges: 1,
+        untimed_exchanges: 0,
         // The status of a refusal would be taken for the target's.
         http_status: failure.http_status.filter(|_| is_failure(step, reason)),
         content_type: None,

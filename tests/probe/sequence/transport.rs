@@ -193,7 +193,9 @@ async fn get_stream_is_opened_once_and_shares_a_multiplexed_connection() {
         let report = site.report().await;
         assert_eq!(report.outcome, Outcome::Ok, "{report:#?}");
         let served: u64 = site.server.log().methods().values().sum();
-        assert_eq!(requests(&report), served + 1, "the front serves the GET");
+        // After HTTP/2, a session is opened and closed over HTTP/1.1.
+        let sent = requests(&report) + if site.version == "2" { 2 } else { 0 };
+        assert_eq!(sent, served + 1, "the front serves the GET");
         let extra = usize::from(site.version == "1.1");
         assert_eq!(report.more_connections.len(), extra, "{report:#?}");
     }

@@ -28,11 +28,12 @@ const INCONCLUSIVE: [(&str, &str); 3] = [
     ("TLS 1.3 with secp521r1", "P-521"),
 ];
 
-/// Returns whether the client works with each server.
-fn works(mut client: Command, servers: &BTreeMap<String, String>) -> Vec<bool> {
+/// Returns whether the client works with each server. `options` has further fields of its input.
+fn works(mut client: Command, servers: &BTreeMap<String, String>, options: &Value) -> Vec<bool> {
     let mut input = tempfile::tempfile().unwrap();
     for url in servers.values() {
-        let line = json!({ "url": url, "timeout": TIMEOUT.as_secs() });
+        let mut line = options.clone();
+        (line["url"], line["timeout"]) = (json!(url), json!(TIMEOUT.as_secs()));
         writeln!(input, "{line}").unwrap();
     }
     input.rewind().unwrap();
@@ -48,6 +49,7 @@ pub(super) fn clients_work(
     real: &Path,
     trusted: &Path,
     servers: &BTreeMap<String, String>,
+    options: &Value,
 ) -> [Vec<bool>; 2] {
     let mut typescript = real::node(real);
     typescript.arg(real::fixture("clients/typescript_client.mjs"));
@@ -56,7 +58,7 @@ pub(super) fn clients_work(
     let mut python = Command::new(real.join("client-python/bin/python"));
     python.arg(real::fixture("clients/python_client.py"));
     python.env("SSL_CERT_FILE", trusted);
-    [works(typescript, servers), works(python, servers)]
+    [typescript, python].map(|client| works(client, servers, options))
 }
 
 fn about_tls(report: &Report) -> Value {
@@ -140,7 +142,7 @@ async fn probe_fails_only_for_certificates_that_the_clients_reject() {
     let servers: BTreeMap<String, String> = serde_json::from_str(&listed).unwrap();
     let trusted = folder.path().join("trusted.pem");
 
-    let [typescript, python] = clients_work(&real, &trusted, &servers);
+    let [typescript, python] = clients_work(&real, &trusted, &servers, &json!({}));
 
     let mut trusting = Probe::of(&servers["usual"]);
     trusting.ca_file.push(trusted);

@@ -23,7 +23,7 @@ const CASES: [(&str, bool, Option<Reason>); 9] = [
     ("cut-chunk", false, Some(Reason::HttpConnClosed)),
 ];
 
-fn start(real: &std::path::Path) -> (RealServer, TempDir) {
+pub(super) fn start(real: &std::path::Path) -> (RealServer, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let mut node = real::node(real);
     node.arg(real::fixture("clients/tls_closing.mjs"));
@@ -96,7 +96,8 @@ fn expected_results_are_those_of_the_clients() {
     let urls = CASES.map(|(case, ..)| (case.to_owned(), url(&server, case)));
     let expected = BTreeMap::from(CASES.map(|(case, works, _)| (case, works)));
 
-    for found in clients_work(&real, &folder.path().join("ca.pem"), &urls.into()) {
+    let trusted = folder.path().join("ca.pem");
+    for found in clients_work(&real, &trusted, &urls.into(), &serde_json::json!({})) {
         let found: BTreeMap<_, _> = expected.keys().copied().zip(found).collect();
         assert_eq!(found, expected);
     }

@@ -67,10 +67,7 @@ impl Core {
             login_watch: None,
             clients: None,
             browser: None,
-            classical: probe::ClassicalCheck {
-                may_reuse: true,
-                ..Default::default()
-            },
+            periodic: probe::PeriodicChecks::default().postponed(),
             requires_first_page: false,
             ..template.job(plan, &self.config.contact, telemetry::clock::wall())
         };

@@ -241,9 +241,7 @@ impl Core {
             let browser = done.readings.browser.take();
             let unusual = &mut self.memory.unusual;
             unusual.handle_browser_check(item, report, browser, now());
-            if let Some(result) = done.readings.classical.take() {
-                unusual.handle_classical_check(&item.monitor, result, now());
-            }
+            unusual.handle_periodic_checks(&item.monitor, &mut done.readings, now());
 
             // Whether a modern server has the legacy era is known only after the probe.
             let template = &item.spec.template;

@@ -115,7 +115,8 @@ async fn run(
     let (limit, era) = (plan.total_timeout, plan.era);
     plan.known = exporter.eras.lock().start_probe(&endpoint, era, now());
     let template = &module.template;
-    let job = Box::new(template.job(plan, &exporter.contact, telemetry::clock::wall()));
+    let mut job = Box::new(template.job(plan, &exporter.contact, telemetry::clock::wall()));
+    job.periodic = exporter.periodic.lock().next(&endpoint, now());
     let cancel = exporter.stopping.child_token();
     // Cancel the probe if the scraper disconnects.
     let cancel_on_drop = cancel.clone().drop_guard();
@@ -127,14 +128,14 @@ async fn run(
         async move {
             let _permit = permit;
             let counter = ProbeCounter::begin(&exporter);
-            let (survey, took_us) = timed_survey(&dialer, job, &cancel).await;
+            let (mut survey, took_us) = timed_survey(&dialer, job, &cancel).await;
+            let readings = &mut survey.readings;
+            exporter.periodic.lock().record(&endpoint, readings, now());
             let report = survey.report;
             counter.end(&report.outcome);
             let cache_until = reservation.settle(&report, now());
-            exporter
-                .eras
-                .lock()
-                .finish_probe(&endpoint, era, &report, survey.era, now());
+            let mut eras = exporter.eras.lock();
+            eras.finish_probe(&endpoint, era, &report, survey.era, now());
             let result = ProbeResult {
                 report,
                 limit,

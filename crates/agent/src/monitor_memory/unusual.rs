@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use model::{Allowance, Report, Unusual};
 use probe::{
-    BrowserCheck, BrowserSupport, ClassicalCheck, ClassicalResult, ClientCheck, ClientSupport,
-    Rejection,
+    BrowserCheck, BrowserSupport, ClientCheck, ClientSupport, PeriodicChecks, PeriodicMemory,
+    Readings, Rejection,
 };
 
 use super::era_checks::version_of;
@@ -34,8 +34,7 @@ struct State {
     browser: Allowance,
     /// What stopped a browser in the latest check that had a result.
     browser_obstacle: Option<String>,
-    classical: Allowance,
-    classical_result: ClassicalResult,
+    periodic: PeriodicMemory,
 }
 
 impl UnusualRequests {
@@ -102,28 +101,29 @@ impl UnusualRequests {
         is_due.then_some(check)
     }
 
-    /// Returns what is known about the classical certificate, and whether its check can wait.
-    pub(crate) fn classical_check(&self, monitor: &str, now: Instant) -> ClassicalCheck {
-        let Some(state) = self.0.get(monitor) else {
-            return ClassicalCheck::default();
-        };
-        let kind = Unusual::ClassicalHandshake;
-        ClassicalCheck {
-            may_reuse: !state.classical.is_due(kind, state.released_at, now),
-            previous: state.classical_result.clone(),
-        }
+    /// Returns what the periodic checks have found, and which of them are due.
+    pub(crate) fn periodic_checks(
+        &self,
+        monitor: &str,
+        confirms: bool,
+        now: Instant,
+    ) -> PeriodicChecks {
+        let state = self.0.get(monitor);
+        let next = state.map(|state| state.periodic.next(state.released_at, confirms, now));
+        next.unwrap_or_default()
     }
 
-    /// Records a check of the classical certificate.
-    pub(crate) fn handle_classical_check(
+    /// Records the periodic checks that a probe has run.
+    pub(crate) fn handle_periodic_checks(
         &mut self,
         monitor: &str,
-        result: ClassicalResult,
+        readings: &mut Readings,
         now: Instant,
     ) {
-        let state = self.0.entry(monitor.to_owned()).or_default();
-        state.classical.record(result.needs_recheck, now);
-        state.classical_result = result;
+        if PeriodicMemory::concerns(readings) {
+            let state = self.0.entry(monitor.to_owned()).or_default();
+            state.periodic.record(readings, now);
+        }
     }
 
     /// Records the result of a browser check if the probe ran one, and adds a known obstacle to its report.
@@ -220,26 +220,6 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_classical_certificate_is_checked_hourly_and_while_it_has_a_fault() {
-        let start = tokio::time::Instant::now().into_std();
-        let minutes_with_a_check = |fault: std::ops::Range<u64>| {
-            let mut unusual = UnusualRequests::default();
-            Vec::from_iter((0..150).filter(|minute| {
-                let now = start + Duration::from_mins(*minute);
-                let is_due = !unusual.classical_check("docs", now).may_reuse;
-                if is_due {
-                    let mut result = ClassicalResult::default();
-                    result.needs_recheck = fault.contains(minute);
-                    unusual.handle_classical_check("docs", result, now);
-                }
-                is_due
-            }))
-        };
-        assert_eq!(minutes_with_a_check(0..0), [0, 60, 120]);
-        assert_eq!(minutes_with_a_check(30..63), [0, 60, 61, 62, 63, 123]);
-    }
 
     #[test]
     fn a_version_that_keeps_changing_is_one_release() {

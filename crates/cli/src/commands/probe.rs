@@ -300,6 +300,7 @@ impl Prober {
         let mut job =
             self.job_knowing(|revision| revision.era() == Era::Modern || is_old_revision(revision));
         (job.clients, job.browser) = (None, None);
+        job.periodic = job.periodic.postponed();
         let survey = probe::survey(&self.dialer, &job, cancel).await;
         self.remember_era(survey.era);
         let mut report = self.compare(survey);

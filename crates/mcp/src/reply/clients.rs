@@ -5,14 +5,18 @@ use model::{CheckId, Client, Step};
 use super::Reader;
 use crate::findings::Findings;
 use crate::limits::PYTHON_EVENT_BYTES;
+use crate::request::Codings;
 
 impl Reader {
     /// Records the clients that could not have read this body, which delivered the response to
     /// `step`.
-    pub(crate) fn check_clients(&self, step: Step, findings: &mut Findings) {
+    pub(crate) fn check_clients(&self, step: Step, requested: Codings, findings: &mut Findings) {
+        if requested == Codings::WithNew && self.has_new_coding() {
+            findings.new_coding_in.get_or_insert(step);
+        }
         for client in Client::ALL {
             let encoding = self.encoding.as_ref();
-            if let Some(cause) = encoding.and_then(|encoding| encoding.problem_for(*client)) {
+            if let Some(cause) = encoding.and_then(|it| it.problem_for(*client, requested)) {
                 findings.break_clients(&[*client], CheckId::HttpEncoding, step, cause);
             }
         }

@@ -11,6 +11,11 @@ impl Reader {
         self.encoding.is_some()
     }
 
+    /// Returns `true` if the body is declared as Brotli or Zstandard.
+    pub(crate) fn has_new_coding(&self) -> bool {
+        self.encoding.as_ref().is_some_and(Encoding::is_new)
+    }
+
     /// Returns the number of bytes that decompression produced since the last call.
     pub(crate) fn take_decoded(&mut self) -> usize {
         self.encoding.as_mut().map_or(0, Encoding::take_decoded)

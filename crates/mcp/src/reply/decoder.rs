@@ -6,6 +6,7 @@ use std::io::Write as _;
 use brotli_decompressor::{BrotliDecompressStream, BrotliResult, BrotliState, StandardAlloc};
 use flate2::write::GzDecoder;
 use flate2::{Decompress, FlushDecompress, Status};
+use zstd::stream::raw::Operation as _;
 
 use crate::limits::MAX_EVENTS;
 
@@ -22,6 +23,7 @@ pub(super) enum Format {
     /// Deflate data with or without the zlib wrapper. Clients accept both.
     Deflate,
     Brotli,
+    Zstd,
 }
 
 /// The reason that decoding stopped.
@@ -122,6 +124,7 @@ enum Layer {
     Gzip(Box<Gzip>),
     Deflate(Deflate),
     Brotli(Box<Brotli>),
+    Zstd(Zstd),
 }
 
 /// The number of input bytes that a step consumed, and its output.
@@ -138,6 +141,7 @@ impl Layer {
                 state: BrotliState::new_strict(alloc(), alloc(), alloc()),
                 has_ended: false,
             })),
+            Format::Zstd => Self::Zstd(Zstd::default()),
         }
     }
 
@@ -146,6 +150,7 @@ impl Layer {
             Self::Gzip(gzip) => gzip.step(input),
             Self::Deflate(deflate) => deflate.step(input),
             Self::Brotli(brotli) => brotli.step(input),
+            Self::Zstd(zstd) => zstd.step(input),
         }
     }
 
@@ -159,6 +164,7 @@ impl Layer {
             Self::Brotli(brotli) => {
                 (!brotli.has_ended).then_some(Ending::Truncated(Format::Brotli))
             }
+            Self::Zstd(zstd) => (!zstd.has_ended).then_some(Ending::Truncated(Format::Zstd)),
         }
     }
 }
@@ -269,6 +275,41 @@ impl Brotli {
         self.has_ended = matches!(result, BrotliResult::ResultSuccess);
         piece.truncate(written);
         Ok((taken, piece))
+    }
+}
+
+/// A series of Zstandard frames (RFC 8878 §3).
+#[derive(Default)]
+struct Zstd {
+    state: Option<zstd::stream::raw::Decoder<'static>>,
+    /// Whether the input so far ends with a whole frame.
+    has_ended: bool,
+}
+
+impl Zstd {
+    fn step(&mut self, input: &[u8]) -> Piece {
+        let state = match &mut self.state {
+            Some(state) => state,
+            none => {
+                none.insert(zstd::stream::raw::Decoder::new().map_err(|_| DecodeError::TooLarge)?)
+            }
+        };
+        let mut piece = vec![0; PIECE_BYTES];
+        let status = state.run_on_buffers(input, &mut piece);
+        let status = status.map_err(|_| DecodeError::Corrupt)?;
+
+        // Without input, the decoder asks for the header of another frame.
+        if status.bytes_read + status.bytes_written > 0 {
+            self.has_ended = status.remaining == 0;
+        }
+        piece.truncate(status.bytes_written);
+        Ok((status.bytes_read, piece))
+    }
+}
+
+impl fmt::Debug for Zstd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Zstd").finish_non_exhaustive()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Interprets `Content-Encoding` (RFC 9110 §8.4), and determines which clients can read the body.
 //!
-//! The TypeScript client decodes `gzip`, `x-gzip`, `deflate` and `br`, but decodes nothing if the
+//! The TypeScript client decodes `gzip`, `x-gzip`, `deflate`, `br` and `zstd`, but nothing if the
 //! header lists anything else. The Python client decodes `gzip` and `deflate`, and skips other
 //! entries. Both therefore ignore made-up values such as `none`, which servers send to stop proxies
 //! from compressing a stream.
@@ -12,6 +12,7 @@ use super::Fault;
 use super::decoder::{DecodeError, Decoder, Ending, Format};
 use crate::exchange::Head;
 use crate::limits::MAX_BODY_BYTES;
+use crate::request::Codings;
 
 /// Maximum number of codings that either client applies to one body.
 const MAX_CODINGS: usize = 5;
@@ -32,7 +33,8 @@ impl Coding {
             "gzip" | "x-gzip" => Some(Format::Gzip),
             "deflate" => Some(Format::Deflate),
             "br" => Some(Format::Brotli),
-            "zstd" | "compress" | "x-compress" => None,
+            "zstd" => Some(Format::Zstd),
+            "compress" | "x-compress" => None,
             _ => return None,
         };
         Some(Self {
@@ -93,6 +95,12 @@ impl Encoding {
             Client::Python => coding.is_known_to_python,
         };
         self.codings.iter().filter(decodes).count()
+    }
+
+    /// Returns whether the body has a coding that only the TypeScript client requests.
+    pub(super) fn is_new(&self) -> bool {
+        let mut formats = self.codings.iter().filter_map(|coding| coding.format);
+        formats.any(|format| matches!(format, Format::Brotli | Format::Zstd))
     }
 
     fn first_state(&self, first_byte: u8) -> State {
@@ -169,7 +177,12 @@ impl Encoding {
     }
 
     /// Returns the reason that `client` cannot read a body that the probe has read.
-    pub(super) fn problem_for(&self, client: Client) -> Option<String> {
+    pub(super) fn problem_for(&self, client: Client, requested: Codings) -> Option<String> {
+        // The Python client would have asked for another body.
+        if client == Client::Python && requested == Codings::WithNew && self.is_new() {
+            return None;
+        }
+
         let decoded = self.decoded_by(client);
         let problem = match (&self.state, client, self.ending) {
             (State::Plain, ..) if decoded > 0 => "but it is not compressed; remove the header",

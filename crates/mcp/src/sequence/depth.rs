@@ -14,8 +14,12 @@ const MAX_PINGS_US: u64 = 1_000_000;
 /// How many optional requests a legacy probe sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
+    /// Only the first request, in both eras. A session that it opens is closed.
+    FirstRequest,
     /// Neither the `GET` stream nor `ping`.
     Brief,
+    /// Like `Brief`, but on one connection.
+    Tools,
     /// One `ping`. It moves the lists to another turn of a load balancer's round robin.
     Shifted,
     /// The `GET` stream and one `ping`.
@@ -32,7 +36,7 @@ impl Sequence {
         let steps = self.findings.steps.iter();
         let mut pings = steps.filter(|it| it.step == Step::Ping);
         let wanted = match self.depth {
-            Depth::Brief | Depth::Widgets => 0,
+            Depth::FirstRequest | Depth::Brief | Depth::Tools | Depth::Widgets => 0,
             Depth::Thorough if self.protocol.session.is_some() => THOROUGH_PINGS,
             Depth::Shifted | Depth::Standard | Depth::Thorough => 1,
         };

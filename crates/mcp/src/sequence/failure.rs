@@ -21,6 +21,9 @@ impl Sequence {
         } else {
             fault
         };
+        if self.work_around_new_coding(&fault, now) {
+            return;
+        }
         let Some(fault) = self.hold_fault(fault, now) else {
             return;
         };

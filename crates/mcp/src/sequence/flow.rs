@@ -6,6 +6,7 @@ use model::report::StepReport;
 use model::{CheckId, Era, ListKind, Phase, Profile, Reason, Step, Transport};
 use serde_json::Map;
 
+use super::depth::Depth;
 use super::evidence::{Answer, RawResponse};
 use super::listener::ListenerRole;
 use super::redirect::Route;
@@ -42,7 +43,7 @@ impl Sequence {
     }
 
     /// Returns the deadline for a step that starts at `now`.
-    fn step_deadline(&self, step: Step, now: Instant) -> Instant {
+    pub(super) fn step_deadline(&self, step: Step, now: Instant) -> Instant {
         let call = self.plan.calls.get(self.next_call);
         let is_cleanup = step == Step::ToolsCall && call.is_some_and(|call| call.cleanup);
         let left = self.deadline.saturating_duration_since(now);
@@ -107,6 +108,7 @@ impl Sequence {
             deadline,
             body_deadline: None,
             exchanges: 1,
+            untimed_exchanges: 0,
             http_status: None,
             content_type: None,
             rpc_code: None,
@@ -176,6 +178,7 @@ impl Sequence {
             phases_us,
             warm: running.timer.is_warm(),
             exchanges: running.exchanges,
+            untimed_exchanges: running.untimed_exchanges,
             http_status: running.http_status,
             content_type: running.content_type,
             rpc_code: running.rpc_code,
@@ -196,6 +199,7 @@ impl Sequence {
             return;
         }
         let next = match step {
+            _ if self.depth == Depth::FirstRequest => None,
             Step::Stream => Some(Step::Initialize),
             Step::Initialize => Some(Step::Initialized),
             Step::Initialized | Step::Ping if self.needs_ping(now) => Some(Step::Ping),

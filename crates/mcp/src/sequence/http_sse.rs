@@ -94,6 +94,8 @@ impl Sequence {
         self.protocol.endpoint = endpoint;
         if let Some(stream) = self.stream.as_mut() {
             stream.has_endpoint = true;
+            let (reader, codings) = (&stream.reader, self.protocol.codings);
+            reader.check_clients(Step::Stream, codings, &mut self.findings);
             if let Some(kind) = &stream.early_event {
                 let (id, step) = (CheckId::SseEndpointFirst, Step::Stream);
                 let detail = format!("a `{kind}` event arrives before the `endpoint` event");

@@ -125,7 +125,7 @@ impl Sequence {
         let is_wanted = is_streamable
             && !is_costly
             && !self.listener.clients.is_empty()
-            && !matches!(self.depth, Depth::Brief | Depth::Shifted | Depth::Widgets);
+            && matches!(self.depth, Depth::Standard | Depth::Thorough);
         if is_wanted {
             self.detach_exchange(now);
             if let Some(running) = self.running.as_mut() {
@@ -137,9 +137,11 @@ impl Sequence {
             let request = self.protocol.listen();
             self.send_listener(Route::new(request.clone()), request);
         }
-        if !is_wanted || self.listener.is_multiplexed {
+        if !is_wanted {
             self.succeed(None, now);
             self.advance(Step::Initialized, now);
+        } else if self.listener.is_multiplexed {
+            self.stop_waiting_for_listener(now);
         }
     }
 
@@ -153,6 +155,7 @@ impl Sequence {
             running.reader = Reader::new(Expect::Stream, running.step);
         } else if let Some(step) = ended.rfind(|it| it.step == Step::Initialized) {
             step.exchanges += 1;
+            step.untimed_exchanges += 1;
         }
         self.listener.open = Some(OpenListener {
             exchange,
@@ -170,6 +173,17 @@ impl Sequence {
             self.advance(Step::Initialized, now);
         }
         is_waiting
+    }
+
+    /// Like [`Self::finish_opening`], without a response. The stream may stay silent until it has an
+    /// event, so the wait is not the server's time.
+    pub(super) fn stop_waiting_for_listener(&mut self, now: Instant) -> bool {
+        let running = self.running.as_mut();
+        if let Some(running) = running.filter(|it| it.listener == ListenerRole::Opening) {
+            running.untimed_exchanges += 1;
+            self.findings.untimed += running.timer.discard(now);
+        }
+        self.finish_opening(now)
     }
 
     pub(super) fn listener_role(&self) -> ListenerRole {

@@ -344,7 +344,7 @@ impl Sequence {
         let reader = stream.or(self.running.as_ref().map(|running| &running.reader));
         // Clients do not send `ping`.
         if let Some(reader) = reader.filter(|_| step != Step::Ping) {
-            reader.check_clients(step, &mut self.findings);
+            reader.check_clients(step, self.protocol.codings, &mut self.findings);
         }
     }
 

@@ -33,6 +33,7 @@ pub(super) struct RunningStep {
     /// An earlier deadline for a body whose head already determines the result.
     pub(super) body_deadline: Option<Instant>,
     pub(super) exchanges: u32,
+    pub(super) untimed_exchanges: u32,
     pub(super) http_status: Option<u16>,
     pub(super) content_type: Option<String>,
     pub(super) rpc_code: Option<i64>,

@@ -13,7 +13,7 @@ use super::{Detection, Sequence, affinity, flow, listener, teardown, widgets};
 use crate::exchange::Request;
 use crate::findings::Findings;
 use crate::plan::Plan;
-use crate::request::ProtocolState;
+use crate::request::{Codings, ProtocolState};
 use crate::results::{Announced, Items, Tools};
 
 /// Returns a request that shows whether the server requires authentication, and opens no session.
@@ -65,6 +65,7 @@ impl Sequence {
                 session: None,
                 endpoint: plan.url.as_url().clone(),
                 client: plan.client.clone(),
+                codings: first_codings(&plan),
                 declares_elicitation: super::input::has_answers(&plan),
                 declares_widgets: depth == Depth::Widgets,
                 additions: plan.additions.clone(),
@@ -130,6 +131,14 @@ fn first_era(plan: &mut Plan) -> Era {
         (EraPolicy::Auto, None) if expects_modern => Era::Modern,
         (EraPolicy::Legacy, _) | (EraPolicy::Auto, None) => Era::Legacy,
         (EraPolicy::Auto, Some(record)) => record.revision.era(),
+    }
+}
+
+fn first_codings(plan: &Plan) -> Codings {
+    if plan.url.is_https() {
+        plan.codings
+    } else {
+        Codings::Common
     }
 }
 

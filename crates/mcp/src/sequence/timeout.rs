@@ -20,7 +20,7 @@ impl Sequence {
         }
         if self.running.as_ref().is_none_or(|r| r.due() > now)
             || self.finish_stream_wait(false, now)
-            || self.finish_opening(now)
+            || self.stop_waiting_for_listener(now)
         {
             return;
         }

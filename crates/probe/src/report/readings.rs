@@ -12,6 +12,7 @@ use model::{CallLimit, Failure, Outcome, Phase, Report, Step};
 use crate::browser::BrowserSupport;
 use crate::classical::ClassicalResult;
 use crate::client_check::ClientSupport;
+use crate::http1::Http1Result;
 use crate::login::WatchedLogin;
 use crate::results::CallResults;
 
@@ -31,6 +32,10 @@ pub struct Readings {
     pub is_browser_challenge: bool,
     /// The result of the check of the classical certificate, if the probe performed its handshake.
     pub classical: Option<ClassicalResult>,
+    /// The result of the check over HTTP/1.1, if the probe ran it.
+    pub http1: Option<Http1Result>,
+    /// The first step whose response came in Brotli or Zstandard, as requested.
+    pub new_coding_in: Option<Step>,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
     /// The number of the report's TCP retransmissions that no loss has caused.
@@ -65,6 +70,7 @@ impl Readings {
         Self {
             quota: stated_quota(findings),
             untimed: untimed(findings),
+            new_coding_in: findings.new_coding_in,
             read_lists: read_lists(findings),
             judged_calls: judged_calls(findings),
             unchecked_tools: unchecked_tools(findings),

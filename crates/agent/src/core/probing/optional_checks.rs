@@ -17,8 +17,16 @@ impl Core {
 
         job.plan.paused_calls = self.memory.call_pauses.get(item, now()).cloned();
 
-        job.classical = self.memory.unusual.classical_check(&item.monitor, now());
-        job.classical.may_reuse |= !cause.runs_all_checks();
+        let confirms = matches!(cause, Cause::Confirmation { .. });
+        let periodic = self
+            .memory
+            .unusual
+            .periodic_checks(&item.monitor, confirms, now());
+        job.periodic = if cause.runs_all_checks() {
+            periodic
+        } else {
+            periodic.postponed()
+        };
 
         let clients = self.memory.unusual.client_check(item, now());
         job.clients = clients.filter(|_| cause.runs_all_checks());

@@ -18,6 +18,11 @@ const BROTLI: &[u8] = b"\
     \x1f\x33\x00\x00\x04\xc4\x6d\xa9\x2f\x9f\x73\x6d\x3e\x65\x9b\x0a\xda\x44\x30\x9d\x83\x43\
     \xee\x02\xfc\x85\x81\x51\x54\x07\x96\x97\x32\x68\xeb\xbc\x3b\x70\xaa\x1a\xc2\x99\xb4\x08\
     \x3a\x09\xce\x0c\xd3\xd9\xfd\x9b\xad\x46\x26";
+/// [`ANSWER`], compressed by Node.js.
+const ZSTD: &[u8] = b"\
+    \x28\xb5\x2f\xfd\x20\x34\xa1\x01\x00\x7b\x22\x6a\x73\x6f\x6e\x72\x70\x63\x22\x3a\x22\x32\
+    \x2e\x30\x22\x2c\x22\x69\x64\x22\x3a\x31\x2c\x22\x72\x65\x73\x75\x6c\x74\x22\x3a\x7b\x22\
+    \x74\x65\x78\x74\x22\x3a\x22\x68\x5c\x75\x30\x30\x65\x39\x22\x7d\x7d";
 /// 64 MiB of spaces, compressed by the reference Brotli encoder.
 const BROTLI_BOMB: &[u8] = b"\
     \xcf\xff\xff\x7f\x00\x24\x40\xe2\xb1\x40\x72\xef\xff\xf9\xff\xff\x0f\x80\x04\x40\x1c\x16\
@@ -63,7 +68,7 @@ fn read(
         }
     }
     let reply = reader.handle_end(&mut findings)?;
-    reader.check_clients(Step::ToolsList, &mut findings);
+    reader.check_clients(Step::ToolsList, Codings::Common, &mut findings);
     let checks = findings.examined(&[].into());
     let is_broken = |client: &Client| checks.iter().any(|(check, _)| check.breaks(*client));
     Ok((
@@ -77,7 +82,7 @@ fn decodes_in_chunks_of_any_size_and_names_the_clients_that_cannot() {
     let gzip = compress(ANSWER);
     let members = [compress(&ANSWER[..9]), compress(&ANSWER[9..]), vec![0; 3]].concat();
     let raw_deflate = bytes(DeflateEncoder::new(ANSWER, Compression::default()));
-    let table: [(&str, &[u8], &[Client]); 17] = [
+    let table: [(&str, &[u8], &[Client]); 18] = [
         ("gzip", &gzip, &[]),
         ("GZip", &members, &[]),
         ("deflate", &zlib(ANSWER), &[]),
@@ -86,7 +91,8 @@ fn decodes_in_chunks_of_any_size_and_names_the_clients_that_cannot() {
         ("none", ANSWER, &[]),
         ("utf-8", ANSWER, &[]),
         ("identity", ANSWER, &[]),
-        ("zstd", ANSWER, &[]),
+        ("zstd", ANSWER, &[TypeScript]),
+        ("zstd", ZSTD, &[Python]),
         ("br", BROTLI, &[Python]),
         ("br, gzip", &compress(BROTLI), &[Python]),
         ("X-Gzip", &gzip, &[Python]),
@@ -139,8 +145,10 @@ fn undecodable_body_reports_the_problem() {
     let body = compress(ANSWER);
     let mut wrong_checksum = body.clone();
     wrong_checksum[body.len() - 8] ^= 1;
-    let table: [(&str, &[u8], &str); 10] = [
-        ("zstd", b"\x28\xb5\x2f\xfd", "zstd, which was not requested"),
+    let table: [(&str, &[u8], &str); 12] = [
+        ("compress", b"\x1f\x9d", "compress, which was not requested"),
+        ("zstd", &ZSTD[..20], "truncated"),
+        ("zstd", b"\x28\xff\xff\xff\xff\xff", "corrupt"),
         ("br,br,br,br,br,br", BROTLI, "clients cannot decode"),
         ("br", b"\x11\xff\xff\xff", "corrupt"),
         ("gzip, gzip", &body, "gzip, gzip, but it is corrupt"),
@@ -169,6 +177,7 @@ fn size_limit_applies_to_the_decompressed_body() {
         ("gzip", compress(&spaces)),
         ("deflate", zlib(&spaces)),
         ("br", BROTLI_BOMB.to_vec()),
+        ("zstd", zstd::encode_all(&spaces[..], 1).unwrap()),
         ("gzip, gzip", compress(&compress(&spaces))),
         // These decode to nothing, but not for free.
         ("gzip, gzip", compress(&padding)),

@@ -13,9 +13,16 @@ fn except(
 }
 
 #[test]
-fn every_request_accepts_the_codings_that_both_clients_accept() {
-    for request in run(call_plan(), legacy).requests {
-        assert_eq!(request.headers["accept-encoding"], "gzip, deflate");
+fn every_request_accepts_the_codings_of_node() {
+    for (url, codings) in [
+        ("https://h.example/mcp", "br, gzip, deflate, zstd"),
+        ("http://h.example/mcp", "gzip, deflate"),
+    ] {
+        let mut plan = call_plan();
+        plan.url = url.parse().unwrap();
+        for request in run(plan, legacy).requests {
+            assert_eq!(request.headers["accept-encoding"], codings);
+        }
     }
 }
 
@@ -156,6 +163,32 @@ fn stalled_stream_names_its_likely_cause() {
         let run = run(plan(), except("tools/list", action));
         assert_eq!(run.failure(), (Step::ToolsList, Reason::McpSseStalled));
         assert!(format!("{:?}", run.findings.steps).contains(hint), "{hint}");
+    }
+}
+
+#[test]
+fn a_hung_back_end_is_not_blamed_on_brotli_or_asked_twice() {
+    for (method, step) in [
+        ("tools/list", Step::ToolsList),
+        ("tools/call", Step::ToolsCall),
+    ] {
+        let stalled = |_: &Request| {
+            let headers = [
+                ("content-type", "text/event-stream"),
+                ("content-encoding", "br"),
+            ];
+            let headers = headers.map(|(name, value)| (name, value.to_owned()));
+            Action::Raw(200, headers.into(), Vec::new(), false)
+        };
+        let run = run(call_plan(), except(method, stalled));
+        assert_eq!(run.failure(), (step, Reason::McpSseStalled));
+        assert_eq!(
+            run.requests
+                .iter()
+                .filter(|it| name_of(it) == method)
+                .count(),
+            1
+        );
     }
 }
 

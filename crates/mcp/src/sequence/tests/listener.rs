@@ -120,6 +120,19 @@ fn failures_of_the_stream_itself_are_harmless_and_cause_little_delay() {
 }
 
 #[test]
+fn the_wait_for_a_silent_stream_is_not_timed() {
+    let run = run(plan(), |request| match name_of(request).as_str() {
+        "GET" => Action::Hang,
+        _ => legacy(request),
+    });
+    let mut steps = run.findings.steps.iter();
+    let step = steps.find(|it| it.step == Step::Initialized).unwrap();
+    assert_eq!((step.exchanges, step.untimed_exchanges), (2, 1));
+    assert!(step.total_us < 50_000, "{step:?}");
+    assert!(run.findings.untimed >= Duration::from_millis(40));
+}
+
+#[test]
 fn stream_is_not_opened_if_no_client_would_open_it() {
     let run = run(plan(), |request| match name_of(request).as_str() {
         "notifications/initialized" => Action::Head(200, &[]),
