@@ -79,7 +79,6 @@ pub mod slos;
 pub mod status;
 pub mod status_pages;
 pub mod statuses;
-mod step_time;
 pub mod summary;
 mod time;
 mod tool_latency;
@@ -127,7 +126,6 @@ pub use server_login::{
 };
 pub use server_version::version_change;
 pub use silent_agents::SilentAgents;
-pub use step_time::StepTime;
 pub use time::Time;
 pub use tool_latency::{ToolHistory, ToolLatency, ToolPercentiles, ToolPeriods};
 pub use trial::MonitorTrial;

@@ -61,6 +61,7 @@ mod round_trip;
 pub mod route;
 mod setup;
 pub mod step;
+mod step_time;
 pub mod target;
 pub mod text;
 mod tool_choice;
@@ -111,6 +112,7 @@ pub use round_trip::round_trip_us;
 pub use route::ConnectTo;
 pub use setup::{TrialTools, agent_command, read_yaml_spec};
 pub use step::{ListKind, Phase, Step};
+pub use step_time::StepTime;
 pub use target::TargetUrl;
 pub use tool_choice::{ToolChoice, slow_call};
 pub use tool_result::{

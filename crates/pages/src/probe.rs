@@ -1,11 +1,11 @@
 //! Probes on demand, and the form that adds a monitor after a trial probe.
 
+use api_types::FieldError;
 use api_types::probes::RegionalProbe;
-use api_types::{FieldError, StepTime};
 use askama::Template;
 use askama::filters::HtmlSafe;
 use model::report::StepReport;
-use model::{Phase, Reason, Report, failure as failure_phrase};
+use model::{Phase, Reason, Report, StepTime, failure as failure_phrase};
 use serde::Deserialize;
 
 use crate::format::{Moment as _, Number as _, Text as _};

@@ -89,6 +89,7 @@ fn timing(agent: &Agent, [dns, connect, tls, discover, list]: [u32; 5]) -> v1::P
         out_of_order: Some(0),
         address: vec![192, 0, 2, 1],
         calls: Vec::new(),
+        method: 1,
     }
 }
 

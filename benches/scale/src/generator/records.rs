@@ -183,6 +183,7 @@ fn succeeded(has_responder: bool) -> v1::ProbeOutcome {
             out_of_order: Some(0),
             address: vec![192, 0, 2, 1],
             calls: Vec::new(),
+            method: 1,
         }),
         era: "modern".to_owned(),
         protocol_version: PROTOCOL_VERSION.to_owned(),

@@ -3,12 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 
 use model::report::{Connection, StepReport};
-use model::{Outcome, Phase, Report, Step, Transport, round_trip_us};
+use model::{Outcome, Phase, Report, Step, StepTime, round_trip_us};
 use probe::Readings;
 use rpc::v1::{CallTiming, ProbeTiming};
 
-/// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
-const INITIAL_WINDOW_BYTES: u64 = 14_600;
+/// Raise this when a change makes the server's time differ from that of earlier releases.
+const METHOD: u32 = 1;
 const MAX_TOOL_BYTES: usize = 128;
 
 /// Like [`of`], but a failed probe has the address of the connection that failed.
@@ -52,7 +52,7 @@ fn of(report: &Report, readings: &Readings) -> Option<ProbeTiming> {
     let round_trip = round_trip_us(connection);
     let retransmits = retransmits(report, connection)
         .map(|count| count.saturating_sub(readings.needless_retransmits));
-    let (network, server) = round_trip.and_then(|us| split_waits(report, us)).unzip();
+    let (network, server) = split_waits(report).unzip();
     Some(ProbeTiming {
         dns_us: completed(Phase::Dns).filter(|_| !connection.resolved.is_empty()),
         connect_us: completed(Phase::Connect),
@@ -65,6 +65,7 @@ fn of(report: &Report, readings: &Readings) -> Option<ProbeTiming> {
         out_of_order: readings.out_of_order,
         address: target_address(connection).unwrap_or_default(),
         calls: report.steps.iter().filter_map(call).collect(),
+        method: METHOD,
     })
 }
 
@@ -110,37 +111,14 @@ fn connections_of(first: &StepReport, report: &Report) -> u64 {
     (1 + more as u64).min(first.exchanges.max(1).into())
 }
 
-/// Returns the network's and the server's time, or `None` if no request was sent.
-fn split_waits(report: &Report, round_trip: u64) -> Option<(u64, u64)> {
-    let (mut network, mut server, mut streamed, mut downloaded) = (None, 0, 0, 0);
-    for step in target_steps(report) {
-        let Some(&wait) = step.phases_us.get(&Phase::Wait) else {
-            continue;
-        };
-        let in_flight = wait.min(round_trip * u64::from(step.exchanges.max(1)));
-        *network.get_or_insert(0) += in_flight;
-        // This step also opened the server's own stream, which may stay silent until the probe moves on.
-        if step.step == Step::Initialized && step.exchanges > 1 {
-            continue;
-        }
-        server += wait - in_flight;
-        let receive = step.phases_us.get(&Phase::Receive).copied().unwrap_or(0);
-        // With an event stream, a server sends its headers at once and does its work afterwards.
-        if report.transport == Some(Transport::HttpSse)
-            || step.content_type.as_deref() == Some("text/event-stream")
-        {
-            streamed += receive;
-        } else {
-            downloaded += receive;
-        }
-    }
-    let windows = report.largest_response_bytes.div_ceil(INITIAL_WINDOW_BYTES);
-    let transfer = round_trip * u64::from(windows.max(1).ilog2());
-    let streamed_transfer = transfer.saturating_sub(downloaded);
-    Some((
-        network?,
-        server + streamed.saturating_sub(streamed_transfer),
-    ))
+/// Returns the network's and the server's time, or `None` if they cannot be told apart.
+fn split_waits(report: &Report) -> Option<(u64, u64)> {
+    let times = report
+        .steps
+        .iter()
+        .filter_map(|step| StepTime::of(report, step));
+    let times = times.map(|time| (time.network, time.server));
+    times.reduce(|sum, time| (sum.0 + time.0, sum.1 + time.1))
 }
 
 /// Counts the retransmissions of all connections.
@@ -212,6 +190,7 @@ mod tests {
                 out_of_order: Some(2),
                 address: vec![192, 0, 2, 1],
                 calls: Vec::new(),
+                method: METHOD,
             };
             let mut readings = Readings::default();
             readings.out_of_order = Some(2);
@@ -281,14 +260,15 @@ mod tests {
     }
 
     #[test]
-    fn wait_for_a_silent_stream_is_not_server_time() {
-        let mut report = report(200);
-        report.steps[1].step = Step::Initialized;
-        report.steps[1].phases_us.insert(Phase::Wait, 650);
-        assert_eq!(
-            of(&report, &Readings::default()).unwrap().server_us,
-            Some(50)
-        );
+    fn every_request_that_was_awaited_counts() {
+        for (untimed_exchanges, wait, server) in [(0, 2 * 700, 1050), (1, 700, 550)] {
+            let mut report = report(200);
+            report.steps[1].step = Step::Initialized;
+            report.steps[1].untimed_exchanges = untimed_exchanges;
+            report.steps[1].phases_us.insert(Phase::Wait, wait);
+            let timing = of(&report, &Readings::default()).unwrap();
+            assert_eq!(timing.server_us, Some(server));
+        }
     }
 
     #[test]

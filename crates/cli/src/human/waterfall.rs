@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use api_types::StepTime;
+use model::StepTime;
 use model::report::{Connection, StepReport};
 use model::{Outcome, Phase, Report};
 

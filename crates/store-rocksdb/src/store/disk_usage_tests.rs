@@ -73,6 +73,7 @@ fn outcome(monitor: &MonitorId, n: u64) -> v1::Record {
             out_of_order: Some(0),
             address: vec![192, 0, 2, 1],
             calls: Vec::new(),
+            method: 1,
         }),
         monitor_id: monitor.to_string(),
         generation: 1_789_000_000_000_007,

@@ -21,6 +21,9 @@ pub struct Baselines {
     /// In the order of `agents`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     addresses: Vec<AddressHistory>,
+    /// How the server's time of each path was measured, in the order of `agents`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    methods: Vec<u8>,
     /// The start and end of each flap in Unix time, and whether it was an outage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     flaps: Vec<(Ms, Ms, bool)>,
@@ -59,6 +62,7 @@ impl Baselines {
             has_ipv4_worked: results.dns.has_ipv4_worked,
             has_era_worked: evaluator.memory.eras.has_worked,
             addresses: results.addresses.clone(),
+            methods: Vec::from_iter(results.paths.iter().map(|path| path.method)),
             findings: finding_list(evaluator)
                 .map(|list| Box::new(list.clone().with_times(&to_wall))),
             flaps: Vec::from_iter(
@@ -78,11 +82,13 @@ impl Baselines {
     pub fn restore(self, evaluator: &mut Evaluator, from_wall: impl Fn(Ms) -> Ms, now: Ms) {
         let results = &mut evaluator.results;
         let mut histories = self.addresses.into_iter();
+        let mut methods = self.methods.into_iter();
         let mut details = self.latencies.into_iter();
         results.absent.clear();
         for (agent, stored, path) in self.agents {
             let latency = Latency::from_stored(stored, details.next(), &from_wall, now);
             let history = histories.next().unwrap_or_default();
+            let method = methods.next().unwrap_or_default();
             let Some(index) = evaluator.witnesses.panel.find(&agent) else {
                 results.absent.restore(agent, latency);
                 continue;
@@ -91,6 +97,7 @@ impl Baselines {
             if let Some(path) = path {
                 let (own_path, own_history) = results.path_mut(index);
                 *own_path = path;
+                own_path.method = method;
                 *own_history = history;
             }
         }

@@ -342,6 +342,7 @@ fn timing(record: &v1::ProbeOutcome) -> Timing {
         .map_or_else(Timing::default, |it| Timing {
             round_trip_us: it.round_trip_us,
             server_us: it.server_us,
+            method: it.method.try_into().unwrap_or(u8::MAX),
             retransmits: it.retransmits,
             out_of_order: it.out_of_order,
             network_us: it.network_us,

@@ -2,6 +2,7 @@
 
 use super::long_running::{TWO, noise, with_panel};
 use super::*;
+use crate::Baselines;
 
 const MINUTE: Ms = 60 * SECOND;
 const FAULT: std::ops::Range<Ms> = 10 * MINUTE..30 * MINUTE;
@@ -77,6 +78,43 @@ fn impaired_region_or_provider_warns_with_figures_and_resolves() {
         );
         assert_eq!((world.pages(), world.confirmations), (0, 0));
     }
+}
+
+/// An upgrade of the agents in eu raises the measured time of a server that has not changed.
+#[test]
+fn another_method_of_timing_is_no_slowdown_and_hides_no_later_one() {
+    const UPGRADE: Ms = 10 * MINUTE;
+    const SLOWDOWN: Ms = 30 * MINUTE;
+    let mut world = World::every(30 * SECOND, 8, |_, _| Behavior::Healthy);
+    world.timing = Box::new(|agent, now| {
+        let (method, server_ms) = match (agent, now) {
+            (0 | 1, SLOWDOWN..) => (1, 6000),
+            (0 | 1, UPGRADE..) => (1, 3300),
+            _ => (0, 2000),
+        };
+        Timing {
+            round_trip_us: Some(20_000),
+            server_us: Some(server_ms * 1000),
+            method,
+            ..Timing::default()
+        }
+    });
+
+    // The coordinator restarts before the upgrade, and before the slowdown.
+    for until in [UPGRADE - SECOND, SLOWDOWN - SECOND] {
+        world.run(until);
+        let stored = Baselines::of(&world.evaluator, |at| at);
+        world.evaluator.results.paths.fill(Default::default());
+        let stored = serde_json::to_string(&stored).unwrap();
+        let stored: Baselines = serde_json::from_str(&stored).unwrap();
+        stored.restore(&mut world.evaluator, |at| at, world.now);
+    }
+    assert_eq!(world.verdicts(), [UP]);
+
+    world.run(SLOWDOWN + 10 * MINUTE);
+    assert_eq!(world.verdicts(), [UP, EU]);
+    let why = &world.log[1].why;
+    assert!(why.contains("is 6000 ms, and is usually 33"), "{why}");
 }
 
 #[test]

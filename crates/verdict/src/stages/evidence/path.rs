@@ -41,6 +41,8 @@ pub struct Timing {
     pub round_trip_us: Option<u32>,
     /// The wait for responses that round trips do not explain.
     pub server_us: Option<u32>,
+    /// Identifies how the agent's release measures that wait.
+    pub method: u8,
     /// The number of packets that the agent sent again.
     pub retransmits: Option<u32>,
     /// The number of packets that reached the agent after a gap.
@@ -86,6 +88,8 @@ pub(crate) enum Measure {
 pub(crate) struct Path {
     pub(crate) round_trip: Gauge,
     pub(crate) server: Gauge,
+    /// The [`Timing::method`] of that gauge's baselines.
+    pub(crate) method: u8,
     lone: Debounce,
     over_limit: Debounce,
     /// One bit for each of the latest probes, newest lowest: those that lost packets, and those that failed.
@@ -116,7 +120,7 @@ stored_as_tuple!(Path {
     is_lossy,
     is_in_doubt,
     has_recovered
-} without gaps, repeats, detour_ms);
+} without method, gaps, repeats, detour_ms);
 
 impl Path {
     /// Records a scheduled probe. If `is_strained`, the agent's own load may explain its duration.

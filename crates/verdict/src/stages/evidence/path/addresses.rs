@@ -70,6 +70,8 @@ stored_as_tuple!(AddressHistory {
 impl AddressHistory {
     /// Prepares `path` for a probe. Call this before the path records it.
     pub(crate) fn select(&mut self, path: &mut Path, timing: Timing) {
+        self.adopt_method(path, timing);
+
         let Some((new, round_trip_us)) = timing.address.zip(timing.round_trip_us) else {
             return;
         };
@@ -99,6 +101,18 @@ impl AddressHistory {
         }
         known.truncate(MAX_FORMER);
         self.former = known.into();
+    }
+
+    /// Learns the server's usual time again if an upgrade of the agent has changed how it is measured.
+    /// A slow server's time must not become usual, so that waits until it has recovered.
+    fn adopt_method(&mut self, path: &mut Path, timing: Timing) {
+        if timing.server_us.is_some() && timing.method != path.method && !path.server.state.is_on {
+            path.method = timing.method;
+            path.server = Gauge::default();
+            for former in &mut self.former {
+                former.server.samples = 0;
+            }
+        }
     }
 
     /// Returns how much shorter a probe would have been at the nearest address, in milliseconds.

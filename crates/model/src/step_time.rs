@@ -1,7 +1,7 @@
-//! Divides a step's requests between the network and the server, as agents do for a whole probe.
+//! Divides a step's requests between the network and the server.
 
-use model::report::StepReport;
-use model::{Phase, Report, Step, Transport, round_trip_us};
+use crate::report::StepReport;
+use crate::{Phase, Report, Step, Transport, round_trip_us};
 
 /// What a server sends before it waits for an acknowledgement (RFC 6928). Each round trip doubles it.
 const INITIAL_WINDOW_BYTES: u64 = 14_600;
@@ -21,14 +21,15 @@ impl StepTime {
     /// Divides one of the steps of `report`. Returns `None` if the server's time cannot be measured.
     #[must_use]
     pub fn of(report: &Report, step: &StepReport) -> Option<Self> {
-        // Tokens come from another server, and the server's own stream may stay silent.
-        if step.step == Step::Authorize || step.step == Step::Initialized && step.exchanges > 1 {
+        // Tokens come from another server.
+        if step.step == Step::Authorize {
             return None;
         }
         let round_trip = round_trip_us(report.connection.as_ref()?)?;
         let wait = *step.phases_us.get(&Phase::Wait)?;
 
-        let network = wait.min(round_trip.saturating_mul(step.exchanges.max(1).into()));
+        let awaited = step.exchanges.saturating_sub(step.untimed_exchanges).max(1);
+        let network = wait.min(round_trip.saturating_mul(awaited.into()));
         let receive = duration(step, Phase::Receive);
         let download = if is_streamed(report, step) {
             receive.min(remaining_download(report, step, round_trip))
