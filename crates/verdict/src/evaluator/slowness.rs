@@ -146,10 +146,11 @@ pub fn usual_latencies(evaluator: &Evaluator) -> impl Iterator<Item = (String, U
         let detour = f32::from(path.map_or(0, |path| path.detour_ms));
         let latency = &evaluator.results.ballots[index].latency;
 
+        let total_ms = latency.usual_ms()? + detour;
         let usual = UsualLatency {
-            total_ms: latency.usual_ms()? + detour,
+            total_ms,
             slow_from_ms: latency.shortest_slow_probe() as f32 + detour,
-            phases_ms: latency.usual_parts().ms(),
+            phases_ms: latency.usual_parts(total_ms).ms(),
         };
         Some((witness.agent.clone(), usual))
     })

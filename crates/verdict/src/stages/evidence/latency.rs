@@ -249,8 +249,9 @@ impl Latency {
         self.usual.ms()
     }
 
-    pub(crate) fn usual_parts(&self) -> Parts {
-        self.usual.parts()
+    /// Returns the usual parts of a probe whose usual duration is `total_ms`.
+    pub(crate) fn usual_parts(&self, total_ms: f32) -> Parts {
+        self.usual.parts().within(total_ms)
     }
 }
 

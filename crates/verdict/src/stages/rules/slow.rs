@@ -138,7 +138,8 @@ pub(crate) fn describe(view: &View, slow: AgentSet) -> Option<String> {
     let sentence = format!("A probe takes {took} ms, and usually {usual:.0} ms");
 
     let latency = &view.ballots[index].latency;
-    let rise = latency.current()?.parts.largest_rise(latency.usual_parts());
+    let parts = latency.current()?.parts.within(took as f32);
+    let rise = parts.largest_rise(latency.usual_parts(usual));
     let least = MIN_EXPLAINED * (took as f32 - usual);
     match rise {
         Some(rise) if !latency.is_easing() && f32::from(rise.ms()) >= least => Some(format!(

@@ -74,6 +74,26 @@ impl Parts {
         }
     }
 
+    /// Returns parts whose sum is at most `total_ms`, if that is possible with a millisecond for each.
+    ///
+    /// A slow probe moves the average of a part more than that of the total. The excess is therefore taken
+    /// from the largest part first.
+    pub(crate) fn within(mut self, total_ms: f32) -> Self {
+        let sum: u32 = self.ms().into_iter().flatten().map(u32::from).sum();
+        let mut excess = sum.saturating_sub(total_ms as u32);
+
+        let mut parts = self.0.each_mut();
+        parts.sort_by_key(|part| std::cmp::Reverse(**part));
+        for part in parts.into_iter().flatten() {
+            let cut = u16::try_from(excess)
+                .unwrap_or(u16::MAX)
+                .min(part.get() - 1);
+            *part = NonZeroU16::new(part.get() - cut).unwrap_or(NonZeroU16::MIN);
+            excess -= u32::from(cut);
+        }
+        self
+    }
+
     /// Returns the part that exceeds its usual time the most.
     pub(crate) fn largest_rise(self, usual: Self) -> Option<Rise> {
         let rises = (0..NAMES.len()).filter_map(|index| {

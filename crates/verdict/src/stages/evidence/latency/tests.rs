@@ -34,6 +34,24 @@ fn ramp(from: Ms, to: Ms, minutes: Ms) -> Vec<Ms> {
 }
 
 #[test]
+fn a_slow_probe_does_not_lift_the_usual_parts_above_the_total() {
+    let mut latency = Latency::default();
+    for server_ms in [100, 100, 100, 1000, 100, 100] {
+        let timing = crate::Timing {
+            handshake_us: Some(40_000),
+            server_us: Some(server_ms * 1000),
+            ..Default::default()
+        };
+        let (took, parts) = (Ms::from(server_ms) + 40, Parts::of(&timing));
+        latency.learn(Measurement { took, parts }, MINUTE);
+    }
+
+    let [_, connect, _, _, server] = latency.usual_parts(latency.usual_ms().unwrap()).ms();
+    assert_eq!(connect, Some(40));
+    assert!(matches!(server, Some(99 | 100)), "{server:?}");
+}
+
+#[test]
 fn only_sustained_noticeable_increases_are_slow() {
     assert!(!is_slow_after(&after_usual(&[])));
     assert!(!is_slow_after(&after_usual(&[2000, 2000])));
