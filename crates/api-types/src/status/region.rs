@@ -69,6 +69,9 @@ pub struct LastProbe {
     pub outcome: Lenient<Outcome>,
     /// Start of the probe.
     pub probe_at: Time,
+    /// Duration of the agent's latest scheduled probe that succeeded, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latency_ms: Option<f64>,
     /// MCP protocol era that the server used: `modern` or `legacy`.
     pub era: String,
     /// MCP protocol version that the server used.

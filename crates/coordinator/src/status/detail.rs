@@ -307,6 +307,7 @@ fn last_probe(agent: String, probe: LastProbe) -> wire::LastProbe {
         agent,
         outcome: probe.outcome.into(),
         probe_at: probe.started_at.into(),
+        latency_ms: probe.latency_us.map(|us| f64::from(us.get()) / 1000.0),
         era: probe.era,
         protocol_version: probe.protocol_version,
         spoke_before: probe.previous_protocol.map(|previous| PreviousProtocol {

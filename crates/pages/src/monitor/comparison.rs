@@ -37,12 +37,20 @@ impl Timing {
         let phases = REGION_PHASES.into_iter().zip(TITLES).zip(self.phases_ms);
         let mut parts = Vec::from_iter(phases.filter_map(|(phase, ms)| Some((phase, ms?))));
 
-        // Older agents do not time the phases, and a lost packet hides the network's share.
-        let rest_ms = self.total_ms - self.phases_ms.iter().flatten().sum::<f64>();
-        if rest_ms > 0.0 {
-            parts.push((("whole", "Other"), rest_ms));
+        if self.other_ms() > 0.0 {
+            parts.push((("whole", "Other"), self.other_ms()));
         }
         Segment::place(&parts, &mut 0.0, *scale_ms)
+    }
+
+    /// Returns the parts of a bar that only this probe fills.
+    pub(super) fn full_bar(&self) -> Vec<Segment> {
+        self.segments(&self.length_ms().max(f64::EPSILON))
+    }
+
+    /// Returns the time that no phase has: downloads, further connections, and the wait after a lost packet.
+    pub(super) fn other_ms(&self) -> f64 {
+        (self.total_ms - self.phases_ms.iter().flatten().sum::<f64>()).max(0.0)
     }
 
     fn length_ms(&self) -> f64 {
@@ -137,14 +145,10 @@ impl MonitorPage<'_> {
     }
 
     fn row<'a>(&self, probe: &'a StoredProbe) -> Row<'a> {
-        let total_ms = probe.record.total_ms.filter(|_| probe.has_succeeded());
         Row {
             region: &probe.record.region,
             state: self.probe_state(probe),
-            now: total_ms.map(|total_ms| Timing {
-                total_ms,
-                phases_ms: probe.phases_us.map(|us| us.map(|us| us as f64 / 1000.0)),
-            }),
+            now: probe.timing(),
             usual: self.usual_probe(probe).map(|usual| Timing {
                 total_ms: usual.total_ms,
                 phases_ms: usual.phases_ms,

@@ -89,19 +89,22 @@ impl MonitorPage<'_> {
         Some(ShownError::new(&finding.title(), ""))
     }
 
-    /// Returns the figures of the slowest region.
+    /// Names the slowest region.
     fn slowdown(&self) -> Option<ShownError> {
         let (region, slow) = self.status.slowest_region()?;
-        let figures = format!("{}, usually {}", slow.current_ms.ms(), slow.usual_ms.ms());
+        // The explanation of that verdict states the figures of the median agent.
+        let figures =
+            if self.status.reason.as_deref() == Some("latency") && self.status.place.is_none() {
+                String::new()
+            } else {
+                format!(": {}, usually {}", slow.current_ms.ms(), slow.usual_ms.ms())
+            };
         let places = match self.status.slow_regions.len() - 1 {
             0 => region.to_owned(),
             1 => format!("{region} and 1 more region"),
             others => format!("{region} and {others} more regions"),
         };
-        Some(ShownError::new(
-            &format!("Slow from {places}: {figures}"),
-            "",
-        ))
+        Some(ShownError::new(&format!("Slow from {places}{figures}"), ""))
     }
 
     /// Adds the regions to an error that only some of them get.

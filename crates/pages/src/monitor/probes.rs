@@ -6,6 +6,7 @@ use api_types::evidence::{EvidenceRecord, PhaseTiming};
 use api_types::{ByPhase, Time};
 use model::{Outcome, failure, phrase};
 
+use super::comparison::Timing;
 use super::{MonitorPage, PHASES, phase_group};
 use crate::format::{Moment as _, Number as _, Text as _};
 use crate::probe::Segment;
@@ -107,6 +108,14 @@ impl StoredProbe {
         };
         let age = self.record.at.until(now);
         format!("{}: {detail}, {age} ago", state.word)
+    }
+
+    /// Returns the duration of a probe that succeeded, and its parts.
+    pub(super) fn timing(&self) -> Option<Timing> {
+        Some(Timing {
+            total_ms: self.record.total_ms.filter(|_| self.has_succeeded())?,
+            phases_ms: self.phases_us.map(|us| Some(us? as f64 / 1000.0)),
+        })
     }
 
     /// Returns the name, duration and phases of each step.

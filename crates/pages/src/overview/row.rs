@@ -39,8 +39,9 @@ impl OverviewRow {
         let found = self.region(region)?;
         let state = crate::state::of_region(found, &self.status);
         let slow = self.status.slow_regions.get(region);
+        let latencies = found.agents.iter().filter_map(|probe| probe.latency_ms);
 
-        Some(match (state.tone, slow, &found.latency) {
+        Some(match (state.tone, slow, latencies.reduce(f64::max)) {
             (Tone::Up | Tone::Degraded, Some(slow), _) => {
                 let tone = if self.status.is_ignored {
                     Tone::Up
@@ -49,21 +50,15 @@ impl OverviewRow {
                 };
                 tone.named(slow.current_ms.ms())
             }
-            (Tone::Up, None, Some(latency)) => Tone::Up.named(latency.p50_ms.ms()),
+            (Tone::Up, None, Some(latest_ms)) => Tone::Up.named(latest_ms.ms()),
             _ => state,
         })
     }
 
-    /// Returns the usual latency of a region that is slow, or the period of a healthy region's median.
+    /// Returns the usual latency of a region that is slow.
     pub(super) fn cell_note(&self, region: &str) -> Option<String> {
-        if let Some(slow) = self.status.slow_regions.get(region) {
-            return Some(format!("usually {}", slow.usual_ms.ms()));
-        }
-
-        let found = self.region(region)?;
-        let period = found.latency.as_ref()?.window_seconds.duration();
-        let is_healthy = crate::state::of_region(found, &self.status).tone == Tone::Up;
-        is_healthy.then(|| format!("{period} median"))
+        let slow = self.status.slow_regions.get(region)?;
+        Some(format!("usually {}", slow.usual_ms.ms()))
     }
 
     fn region(&self, name: &str) -> Option<&RegionStatus> {

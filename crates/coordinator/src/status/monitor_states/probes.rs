@@ -1,5 +1,6 @@
 //! The latest probe of each agent in one region of one monitor.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -52,6 +53,8 @@ pub(crate) struct LastProbe {
     pub(crate) started_at: jiff::Timestamp,
     /// The probe's start time on the coordinator's monotonic clock.
     pub(crate) observed: Instant,
+    /// The duration of the latest scheduled probe that succeeded, in microseconds.
+    pub(crate) latency_us: Option<NonZeroU32>,
     pub(crate) era: String,
     pub(crate) protocol_version: String,
     pub(crate) previous_protocol: Option<PreviousProtocol>,
@@ -110,6 +113,7 @@ pub(super) struct Probe {
     pub(super) outcome: Outcome,
     pub(super) started_at: jiff::Timestamp,
     pub(super) observed: Instant,
+    latency_us: Option<NonZeroU32>,
     pub(super) protocol: Arc<Protocol>,
     detail: Option<Box<str>>,
     facts: Option<Box<ProbeFacts>>,
@@ -132,6 +136,7 @@ impl Probe {
             outcome: Outcome::Ok,
             started_at: context.started_at,
             observed: context.observed,
+            latency_us: None,
             protocol: shared.protocols.share(Protocol::default()),
             detail: None,
             facts: None,
@@ -175,6 +180,10 @@ impl Probe {
         self.widgets = check
             .and_then(|check| WidgetReport::from_json(&check.report_json))
             .map(Box::new);
+        // A confirmation sends fewer requests.
+        if report.outcome.reason().is_none() && record.confirmation_id.is_empty() {
+            self.latency_us = NonZeroU32::new(record.total_us.try_into().unwrap_or(u32::MAX));
+        }
         self.outcome.clone_from(report.outcome);
         (self.started_at, self.observed) = (context.started_at, context.observed);
         self.started_at_us = record.started_at_us;
@@ -185,6 +194,7 @@ impl Probe {
             outcome: self.outcome.clone(),
             started_at: self.started_at,
             observed: self.observed,
+            latency_us: self.latency_us,
             era: self.protocol.era.clone(),
             protocol_version: self.protocol.version.clone(),
             previous_protocol: self.protocol.previous.clone(),

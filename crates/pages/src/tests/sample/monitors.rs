@@ -49,7 +49,7 @@ pub(crate) fn status(name: &str, verdict: &str, age: i64) -> Value {
         let fails = verdict == "outage" || verdict == "regional" && agents[0].1 == "eu";
         let p50 = base * (0.5 + noise(seed) + noise(seed + base as i64) / 4.0) * if verdict == "degraded" { 5.0 } else { 1.0 };
         let probes = agents.iter().map(|agent| json!({
-            "agent": agent.0, "probe_at": ago(6), "era": "legacy", "protocol_version": "2025-11-25",
+            "agent": agent.0, "probe_at": ago(6), "latency_ms": p50, "era": "legacy", "protocol_version": "2025-11-25",
             "outcome": if fails { json!({"kind": "failed", "step": "initialize", "phase": "wait", "reason": reason}) } else { json!({"kind": "ok"}) },
             "detail": (verdict == "outage").then_some("HTTP 503: upstream connect error"),
             "server": {"name": format!("{name}-mcp"), "version": "1.5.0"},
