@@ -1,5 +1,6 @@
 //! The mesh's certificate authority (CA) and the rotation of its root certificate.
 
+use model::report::KeyType;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -21,24 +22,14 @@ pub struct Authority {
     /// up to 0.10.0 created `P-256` roots, which a rotation replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
-    pub key: Option<Lenient<RootKey>>,
+    pub key: Option<Lenient<KeyType>>,
 }
 
 impl Authority {
     /// Returns whether the root has a key that is no longer recommended.
     #[must_use]
     pub fn has_outdated_key(&self) -> bool {
-        self.key.as_ref().is_some_and(|key| *key == RootKey::P256)
-    }
-}
-
-model::closed_words! {
-    /// The type of a root certificate's key.
-    pub enum RootKey ("key type") {
-        /// ECDSA on the curve P-256.
-        P256 = "P-256",
-        /// ECDSA on the curve P-384.
-        P384 = "P-384",
+        self.key.as_ref().is_some_and(|key| *key == KeyType::P256)
     }
 }
 

@@ -6,7 +6,7 @@ mod roots;
 
 use std::time::{Duration, SystemTime};
 
-use api_types::authority::RootKey;
+use model::report::KeyType;
 use peer::key_of;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DnType,
@@ -110,12 +110,12 @@ impl CertificateAuthority {
     }
 
     /// Returns the type of the root's key, if it is one that a release generates.
-    pub(crate) fn key(&self) -> Option<RootKey> {
+    pub(crate) fn key(&self) -> Option<KeyType> {
         let algorithm = self.issuer.key().algorithm();
         if algorithm == &rcgen::PKCS_ECDSA_P256_SHA256 {
-            return Some(RootKey::P256);
+            return Some(KeyType::P256);
         }
-        (algorithm == &rcgen::PKCS_ECDSA_P384_SHA384).then_some(RootKey::P384)
+        (algorithm == &rcgen::PKCS_ECDSA_P384_SHA384).then_some(KeyType::P384)
     }
 
     /// Returns the SHA-256 hash of the root's public key, which enrolment tokens pin.
@@ -252,8 +252,8 @@ mod tests {
         };
 
         for (root, expected, name) in [
-            (Root::generate(now).unwrap(), p384, RootKey::P384),
-            (stored, p256, RootKey::P256),
+            (Root::generate(now).unwrap(), p384, KeyType::P384),
+            (stored, p256, KeyType::P256),
         ] {
             let authority = CertificateAuthority::from_root(&root).unwrap();
             assert_eq!(curve(authority.certificate()), expected);
