@@ -39,20 +39,26 @@ impl OverviewRow {
         let found = self.region(region)?;
         let state = crate::state::of_region(found, &self.status);
         let slow = self.status.slow_regions.get(region);
-        let latencies = found.agents.iter().filter_map(|probe| probe.latency_ms);
+        let timed = found
+            .agents
+            .iter()
+            .filter(|probe| probe.latency_ms.is_some());
+        let latest = timed.max_by_key(|probe| probe.probe_at);
 
-        Some(match (state.tone, slow, latencies.reduce(f64::max)) {
-            (Tone::Up | Tone::Degraded, Some(slow), _) => {
-                let tone = if self.status.is_ignored {
-                    Tone::Up
-                } else {
-                    Tone::Degraded
-                };
-                tone.named(slow.current_ms.ms())
-            }
-            (Tone::Up, None, Some(latest_ms)) => Tone::Up.named(latest_ms.ms()),
-            _ => state,
-        })
+        Some(
+            match (state.tone, slow, latest.and_then(|probe| probe.latency_ms)) {
+                (Tone::Up | Tone::Degraded, Some(slow), _) => {
+                    let tone = if self.status.is_ignored {
+                        Tone::Up
+                    } else {
+                        Tone::Degraded
+                    };
+                    tone.named(slow.current_ms.ms())
+                }
+                (Tone::Up, None, Some(latest_ms)) => Tone::Up.named(latest_ms.ms()),
+                _ => state,
+            },
+        )
     }
 
     /// Returns the usual latency of a region that is slow.
