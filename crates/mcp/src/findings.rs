@@ -72,6 +72,8 @@ pub struct Findings {
     pub(crate) untimed: Duration,
     /// The first step whose response came in a new coding that was requested.
     pub new_coding_in: Option<Step>,
+    /// Whether a response had a fault that a new coding can explain.
+    pub has_new_coding_failed: bool,
     /// Describes the tools that are not on the first page.
     pub(crate) later_tools: Option<String>,
     checks: BTreeMap<CheckId, CheckState>,

@@ -156,6 +156,8 @@ pub struct Plan {
     pub sends_trace_header: bool,
     /// The content codings to request if the URL is `https`.
     pub codings: crate::Codings,
+    /// Whether a fault of a response in a new coding fails the probe, because that coding has just worked.
+    pub trusts_new_codings: bool,
 }
 
 impl Plan {
@@ -203,6 +205,7 @@ impl Plan {
             paused_calls: None,
             sends_trace_header: false,
             codings: crate::Codings::WithNew,
+            trusts_new_codings: false,
         }
     }
 

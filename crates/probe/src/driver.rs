@@ -248,6 +248,7 @@ async fn drive_sequence(
     if job.headers.contains_key(ACCEPT_ENCODING) || job.alpn == dial::Alpn::Http3 {
         plan.codings = Codings::Common;
     }
+    plan.trusts_new_codings = job.periodic.trusts_new_codings && check.is_none();
     let mut secrets = redact::secrets(job);
     let mut headers = job.headers.clone();
     headers

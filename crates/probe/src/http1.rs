@@ -4,7 +4,7 @@
 //! repeats its first request as Python sends it.
 
 use std::net::SocketAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use dial::{Alpn, Dialer};
 use mcp::{Codings, Depth};
@@ -15,6 +15,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
 use crate::{Job, Survey, driver, late_finding, other_era, report};
+
+/// How much longer than the whole probe a request may take while a fault is known.
+const MIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of a check.
 #[derive(Debug, Clone, Default)]
@@ -31,11 +34,13 @@ impl Http1Result {
     }
 }
 
-/// What one attempt shows.
+/// What one request shows.
 enum Attempt {
     Works,
-    Fails(CheckId, String),
-    /// The request was not answered within its whole timeout.
+    /// It fails in a way that only Python's version or codings explain.
+    Unusable(CheckId, String),
+    /// It fails in a way that any further request might.
+    Fails(String),
     TimedOut(String),
     /// The server limits the probe's requests.
     Limited,
@@ -64,23 +69,16 @@ pub(crate) async fn check(
 ) {
     let mut fault = job.periodic.http1.previous.fault.clone();
     if !job.periodic.http1.may_reuse {
-        let mut found = attempt(dialer, job, survey, deadline, cancel).await;
-        // One failure can be chance.
-        if matches!(found, Attempt::Fails(..)) && fault.is_none() {
-            found = attempt(dialer, job, survey, deadline, cancel).await;
-        }
-
-        let needs_recheck = matches!(found, Attempt::Unknown);
-        fault = match found {
-            Attempt::Works => None,
-            Attempt::Fails(id, cause) => Some(Box::new((id, cause))),
-            Attempt::TimedOut(cause) => Some(Box::new((CheckId::HttpStatus, cause))),
-            Attempt::Limited | Attempt::Unknown => fault,
+        let check = Check {
+            dialer,
+            job,
+            probed: survey,
+            deadline,
+            cancel,
         };
-        survey.readings.http1 = Some(Http1Result {
-            fault: fault.clone(),
-            needs_recheck,
-        });
+        let result = check.run().await;
+        fault.clone_from(&result.fault);
+        survey.readings.http1 = Some(result);
     }
 
     if let Some((id, detail)) = fault.map(|fault| *fault) {
@@ -88,44 +86,100 @@ pub(crate) async fn check(
     }
 }
 
-async fn attempt(
-    dialer: &Dialer,
-    job: &Job,
-    probed: &Survey,
+struct Check<'a> {
+    dialer: &'a Dialer,
+    job: &'a Job,
+    probed: &'a Survey,
     deadline: Instant,
-    cancel: &CancellationToken,
-) -> Attempt {
-    if !differs_from_python(probed) {
-        return Attempt::Works;
-    } else if probed.readings.quota.being_used_up().is_some() {
-        return Attempt::Limited;
+    cancel: &'a CancellationToken,
+}
+
+impl Check<'_> {
+    async fn run(&self) -> Http1Result {
+        let known = &self.job.periodic.http1.previous.fault;
+        let result = |fault, needs_recheck| Http1Result {
+            fault,
+            needs_recheck,
+        };
+        if !differs_from_python(self.probed) {
+            return result(None, false);
+        }
+
+        let mut found = self.attempt(Client::Python).await;
+        // The check may just be one request or one session too many for the server.
+        if matches!(found, Attempt::Fails(_) | Attempt::TimedOut(_))
+            && !matches!(self.attempt(Client::TypeScript).await, Attempt::Works)
+        {
+            return result(None, known.is_some());
+        }
+        // One failure can be chance.
+        if matches!(found, Attempt::Fails(_) | Attempt::Unusable(..)) && known.is_none() {
+            found = self.attempt(Client::Python).await;
+        }
+
+        match found {
+            Attempt::Works => result(None, false),
+            Attempt::Unusable(id, cause) => result(Some(Box::new((id, cause))), false),
+            Attempt::TimedOut(_) if known.is_some() => result(known.clone(), false),
+            Attempt::Fails(cause) | Attempt::TimedOut(cause) => {
+                result(Some(Box::new((CheckId::HttpStatus, cause))), false)
+            }
+            Attempt::Limited => result(known.clone(), false),
+            Attempt::Unknown => result(known.clone(), true),
+        }
     }
 
-    let left = deadline.saturating_duration_since(now());
-    let has_time = left >= job.plan.step_timeout.min(job.plan.total_timeout / 2);
-    if !has_time {
-        return Attempt::Unknown;
+    /// Returns the timeout of a request. A known hang must not make each probe miss the next one.
+    fn timeout(&self) -> Duration {
+        let plan = &self.job.plan;
+        let whole = plan.step_timeout.min(plan.total_timeout / 3);
+        if self.job.periodic.http1.previous.has_fault() {
+            let usual = Duration::from_micros(self.probed.report.total_us);
+            whole.min(MIN_TIMEOUT + usual)
+        } else {
+            whole
+        }
     }
-    let era = match probed.report.era {
-        Some(Era::Modern) => EraPolicy::Modern,
-        Some(Era::Legacy) => EraPolicy::Legacy,
-        None => job.plan.era,
-    };
-    let known = probed.era.or(job.plan.known);
-    let mut job = other_era::reduced(job, era, left);
-    (job.alpn, job.plan.codings) = (Alpn::Http1, Codings::Common);
-    (job.plan.known, job.plan.expect) = (known, Expect::default());
-    job.plan.lists.clear();
 
-    // Many servers compress only larger responses.
-    let depth = if probed.readings.new_coding_in == Some(Step::ToolsList) {
-        Depth::Tools
-    } else {
-        Depth::FirstRequest
-    };
-    match request(dialer, job, &probed.report, depth, cancel).await {
-        Some(report) => judge(&report, &probed.report),
-        None => Attempt::Unknown,
+    /// Sends the request with the HTTP version and the codings of `client`.
+    async fn attempt(&self, client: Client) -> Attempt {
+        let Survey {
+            report: probed,
+            readings,
+            ..
+        } = self.probed;
+        let left = self.deadline.saturating_duration_since(now());
+        if readings.quota.being_used_up().is_some() {
+            return Attempt::Limited;
+        } else if left < self.timeout() {
+            return Attempt::Unknown;
+        }
+
+        let era = match probed.era {
+            Some(Era::Modern) => EraPolicy::Modern,
+            Some(Era::Legacy) => EraPolicy::Legacy,
+            None => self.job.plan.era,
+        };
+        let mut job = other_era::reduced(self.job, era, left);
+        job.plan.known = self.probed.era.or(self.job.plan.known);
+        job.plan.step_timeout = self.timeout();
+        job.plan.expect = Expect::default();
+        job.plan.lists.clear();
+        if client == Client::Python {
+            job.alpn = Alpn::Http1;
+            job.plan.codings = Codings::Common;
+        }
+
+        // Many servers compress only larger responses.
+        let depth = if readings.new_coding_in == Some(Step::ToolsList) {
+            Depth::Tools
+        } else {
+            Depth::FirstRequest
+        };
+        match request(self.dialer, job, probed, depth, self.cancel).await {
+            Some(report) => judge(&report, probed, client),
+            None => Attempt::Unknown,
+        }
     }
 }
 
@@ -150,16 +204,16 @@ async fn request(
     Some(report::assemble(*sequence, None).report)
 }
 
-fn judge(report: &Report, probed: &Report) -> Attempt {
+fn judge(report: &Report, probed: &Report, client: Client) -> Attempt {
     let mut checks = report.checks.iter();
     let encoding = checks.find(|check| check.id == CheckId::HttpEncoding && !check.passed);
     let failure = match report.outcome {
         Outcome::Failed(failure) => failure,
         Outcome::Inconclusive { .. } => return Attempt::Unknown,
         Outcome::Ok | Outcome::Degraded { .. } => {
-            let broken = encoding.filter(|check| check.breaks(Client::Python));
+            let broken = encoding.filter(|check| client == Client::Python && check.breaks(client));
             return match broken.and_then(|check| check.detail.clone()) {
-                Some(detail) => Attempt::Fails(CheckId::HttpEncoding, detail),
+                Some(detail) => Attempt::Unusable(CheckId::HttpEncoding, detail),
                 None => Attempt::Works,
             };
         }
@@ -181,11 +235,11 @@ fn judge(report: &Report, probed: &Report) -> Attempt {
         Attempt::TimedOut(cause)
     } else if reason == Reason::TlsAlpn {
         let cause = "Python SDK clients fail: the server has only HTTP/2; enable HTTP/1.1";
-        Attempt::Fails(CheckId::HttpStatus, cause.to_owned())
+        Attempt::Unusable(CheckId::HttpStatus, cause.to_owned())
     } else if encoding.is_some() && reason == Reason::HttpProtocol {
         let cause = format!("Python SDK clients fail: {summary}");
-        Attempt::Fails(CheckId::HttpEncoding, cause)
+        Attempt::Unusable(CheckId::HttpEncoding, cause)
     } else {
-        Attempt::Fails(CheckId::HttpStatus, cause)
+        Attempt::Fails(cause)
     }
 }

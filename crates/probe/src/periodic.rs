@@ -24,6 +24,9 @@ pub struct PeriodicChecks {
     pub classical: Periodic<ClassicalResult>,
     /// The check of what the Python client gets, if the probe's responses do not show that.
     pub http1: Periodic<Http1Result>,
+    /// Whether Brotli or Zstandard worked in the previous probe. A fault of a coding lasts, so a first
+    /// one counts as the server's, and only the next probe tries the other codings.
+    pub trusts_new_codings: bool,
 }
 
 impl PeriodicChecks {
@@ -40,6 +43,7 @@ impl PeriodicChecks {
 pub struct PeriodicMemory {
     classical: (Allowance, ClassicalResult),
     http1: (Allowance, Http1Result),
+    has_new_coding_worked: bool,
 }
 
 impl PeriodicMemory {
@@ -55,7 +59,7 @@ impl PeriodicMemory {
         let can_wait = |allowance: &Allowance, kind| {
             !(allowance.is_due(kind, released_at, now) || confirms && allowance.may_confirm(now))
         };
-        let Self { classical, http1 } = self;
+        let (classical, http1) = (&self.classical, &self.http1);
         PeriodicChecks {
             classical: Periodic {
                 may_reuse: can_wait(&classical.0, Unusual::ClassicalHandshake),
@@ -65,17 +69,23 @@ impl PeriodicMemory {
                 may_reuse: can_wait(&http1.0, Unusual::Http1Request) && !http1.1.has_fault(),
                 previous: http1.1.clone(),
             },
+            trusts_new_codings: self.has_new_coding_worked && !confirms,
         }
     }
 
     /// Returns whether a probe has anything to record.
     #[must_use]
     pub const fn concerns(readings: &Readings) -> bool {
-        readings.classical.is_some() || readings.http1.is_some()
+        readings.classical.is_some()
+            || readings.http1.is_some()
+            || readings.new_coding_in.is_some()
+            || readings.has_new_coding_failed
     }
 
     /// Takes the results of the checks that a probe has run.
     pub fn record(&mut self, readings: &mut Readings, now: Instant) {
+        self.has_new_coding_worked =
+            readings.new_coding_in.is_some() && !readings.has_new_coding_failed;
         if let Some(result) = readings.classical.take() {
             self.classical.0.record(result.needs_recheck, now);
             self.classical.1 = result;
@@ -128,6 +138,23 @@ mod tests {
             (None, Some(30), &[0, 30, 90]),
         ] {
             assert_eq!(checks(0..0, release, confirmation), [expected; 2]);
+        }
+    }
+
+    #[test]
+    fn a_coding_is_suspected_only_after_a_failure_or_in_a_confirmation() {
+        let (mut memory, now) = (PeriodicMemory::default(), crate::clock::now());
+        assert!(!memory.next(None, false, now).trusts_new_codings);
+        for has_new_coding_failed in [false, true, true, false] {
+            let mut readings = Readings {
+                new_coding_in: Some(model::Step::Initialize),
+                has_new_coding_failed,
+                ..Readings::default()
+            };
+            memory.record(&mut readings, now);
+            let trusts =
+                [false, true].map(|confirms| memory.next(None, confirms, now).trusts_new_codings);
+            assert_eq!(trusts, [!has_new_coding_failed, false]);
         }
     }
 

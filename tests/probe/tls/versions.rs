@@ -171,6 +171,10 @@ async fn only_the_first_request_is_repeated_and_an_outage_stays_one() {
         like_python("429 over HTTP/1.1").await,
         (Outcome::Ok, first[..1].to_vec())
     );
+    assert_eq!(
+        like_python("one session").await,
+        (Outcome::Ok, first[..1].to_vec())
+    );
     let (outcome, repeated) = like_python("502 over HTTP/2").await;
     assert!(matches!(outcome, Outcome::Failed(_)) && repeated.is_empty());
 

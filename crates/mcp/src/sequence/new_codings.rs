@@ -19,6 +19,11 @@ impl Sequence {
         let Some((step, cause)) = self.fault_of_new_coding(fault, now) else {
             return false;
         };
+        self.findings.has_new_coding_failed = true;
+        if self.plan.trusts_new_codings {
+            return false;
+        }
+
         self.protocol.codings = Codings::Common;
         self.findings.new_coding_in.get_or_insert(step);
         self.degrade_later(&[Client::TypeScript], CheckId::HttpEncoding, step, cause);
@@ -29,7 +34,7 @@ impl Sequence {
             self.abandon_call();
             self.advance(step, now);
         } else {
-            self.repeat_with_common_codings(step, now);
+            self.repeat_with_common_codings(step, fault.reason, now);
         }
         true
     }
@@ -62,14 +67,18 @@ impl Sequence {
         }
     }
 
-    fn repeat_with_common_codings(&mut self, step: Step, now: Instant) {
-        let deadline = self.step_deadline(step, now);
+    fn repeat_with_common_codings(&mut self, step: Step, reason: Reason, now: Instant) {
+        let mut deadline = self.step_deadline(step, now);
+        if reason.is_timeout() {
+            // If the compressor was the cause, the answer comes at once. Otherwise a page is waiting.
+            deadline = deadline.min(now + self.plan.step_timeout / 5);
+        }
         let Some(running) = self.running.as_mut() else {
             return;
         };
         // A stall is no measure of the server's speed.
         self.findings.untimed += running.timer.discard(now);
-        (running.started, running.deadline) = (now, deadline);
+        running.deadline = deadline;
         self.commands.push_back(Command::Abort(running.exchange));
 
         let mut request = running.route.request().clone();

@@ -36,6 +36,8 @@ pub struct Readings {
     pub http1: Option<Http1Result>,
     /// The first step whose response came in Brotli or Zstandard, as requested.
     pub new_coding_in: Option<Step>,
+    /// Whether a response had a fault that one of those codings can explain.
+    pub has_new_coding_failed: bool,
     /// The number of TCP packets that arrived after a gap, if the kernel counts them.
     pub out_of_order: Option<u32>,
     /// The number of the report's TCP retransmissions that no loss has caused.
@@ -71,6 +73,7 @@ impl Readings {
             quota: stated_quota(findings),
             untimed: untimed(findings),
             new_coding_in: findings.new_coding_in,
+            has_new_coding_failed: findings.has_new_coding_failed,
             read_lists: read_lists(findings),
             judged_calls: judged_calls(findings),
             unchecked_tools: unchecked_tools(findings),

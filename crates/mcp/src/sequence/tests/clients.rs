@@ -192,6 +192,30 @@ fn a_hung_back_end_is_not_blamed_on_brotli_or_asked_twice() {
     }
 }
 
+#[test]
+fn a_hung_handshake_is_repeated_briefly_and_only_if_brotli_is_suspect() {
+    for (trusts_new_codings, requests, waited) in [(false, 2, "12.0 s"), (true, 1, "10.0 s")] {
+        let stalled = |request: &Request| {
+            let accepted = request.headers["accept-encoding"].to_str().unwrap();
+            let coding = accepted.split(',').next().unwrap();
+            let headers = [
+                ("content-type", "text/event-stream"),
+                ("content-encoding", coding),
+            ];
+            let headers = headers.map(|(name, value)| (name, value.to_owned()));
+            Action::Raw(200, headers.into(), Vec::new(), false)
+        };
+        let mut plan = plan();
+        (plan.era, plan.trusts_new_codings) = (model::EraPolicy::Legacy, trusts_new_codings);
+        let run = run(plan, except("initialize", stalled));
+
+        assert_eq!(run.failure(), (Step::Initialize, Reason::McpSseStalled));
+        assert_eq!(run.requests.len(), requests);
+        let detail = run.findings.steps[0].detail.as_deref().unwrap();
+        assert!(detail.contains(waited), "{detail}");
+    }
+}
+
 /// The messages are those of the TypeScript, Python and Rust SDKs.
 #[test]
 fn dns_rebinding_refusal_is_a_failure_with_a_hint() {
