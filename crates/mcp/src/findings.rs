@@ -2,6 +2,7 @@
 
 mod merge;
 pub(crate) mod readings;
+mod reasons;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::plan::Plan;
 use crate::quota::QuotaLog;
 use crate::sequence::error_results::JudgedCalls;
 use crate::sequence::evidence::RawResponse;
+use reasons::breakage_reason;
 
 const BOTH_CLIENTS: &str = "TypeScript and Python SDK clients";
 
@@ -377,28 +379,6 @@ impl Findings {
         };
         checks.map(move |(id, state)| state.report(*id, given.get(id).copied(), breakage_severity))
     }
-}
-
-/// Returns the failure reason for a violation of `id` that breaks the last working client.
-fn breakage_reason(id: CheckId) -> Reason {
-    const REASONS: [(CheckId, Reason); 14] = [
-        (CheckId::HttpStatus, Reason::HttpProtocol),
-        (CheckId::HttpRedirect, Reason::HttpRedirect),
-        (CheckId::HttpContentType, Reason::McpWrongContentType),
-        (CheckId::HttpEncoding, Reason::HttpProtocol),
-        (CheckId::SseParse, Reason::McpSseMalformed),
-        (CheckId::SseResume, Reason::McpSseNoResponse),
-        (CheckId::SseIdle, Reason::McpSseStalled),
-        (CheckId::RpcEnvelope, Reason::McpRpcInvalid),
-        (CheckId::RpcId, Reason::McpIdMismatch),
-        (CheckId::RpcNoBatch, Reason::McpRpcInvalid),
-        (CheckId::InitVersionEcho, Reason::McpInitRejected),
-        (CheckId::SessStable, Reason::McpSessionLost),
-        (CheckId::ListPagination, Reason::McpPaginationLoop),
-        (CheckId::CallOutputSchema, Reason::ToolOutputInvalid),
-    ];
-    let listed = REASONS.iter().find(|(check, _)| *check == id);
-    listed.map_or(Reason::McpSchemaViolation, |(_, reason)| *reason)
 }
 
 #[cfg(test)]

@@ -206,7 +206,7 @@ fn a_hung_handshake_is_repeated_briefly_and_only_if_brotli_is_suspect() {
             Action::Raw(200, headers.into(), Vec::new(), false)
         };
         let mut plan = plan();
-        (plan.era, plan.trusts_new_codings) = (model::EraPolicy::Legacy, trusts_new_codings);
+        (plan.era, plan.trusts_new_codings) = (EraPolicy::Legacy, trusts_new_codings);
         let run = run(plan, except("initialize", stalled));
 
         assert_eq!(run.failure(), (Step::Initialize, Reason::McpSseStalled));
