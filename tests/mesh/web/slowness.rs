@@ -52,6 +52,9 @@ async fn assert_regions_are_slow(coordinator: &Coordinator) {
     assert!(page.contains("900 ms, usually 125 ms"), "{page}");
     let headline = super::headline(&page);
     assert!(headline.contains("900 ms, usually 125 ms"), "{headline}");
+    let (_, banner) = page.split_once(r#"id="verdict""#).unwrap();
+    let (banner, _) = banner.split_once("</section>").unwrap();
+    assert_eq!(banner.matches("usually").count(), 1, "{banner}");
     let overview = browser.page("/ui").await;
     assert!(overview.contains("usually 125 ms"), "{overview}");
 }

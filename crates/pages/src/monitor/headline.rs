@@ -89,22 +89,19 @@ impl MonitorPage<'_> {
         Some(ShownError::new(&finding.title(), ""))
     }
 
-    /// Names the slowest region.
+    /// Returns the figures of the slowest region.
     fn slowdown(&self) -> Option<ShownError> {
         let (region, slow) = self.status.slowest_region()?;
-        // The explanation of that verdict states the figures of the median agent.
-        let figures =
-            if self.status.reason.as_deref() == Some("latency") && self.status.place.is_none() {
-                String::new()
-            } else {
-                format!(": {}, usually {}", slow.current_ms.ms(), slow.usual_ms.ms())
-            };
+        let figures = format!("{}, usually {}", slow.current_ms.ms(), slow.usual_ms.ms());
         let places = match self.status.slow_regions.len() - 1 {
             0 => region.to_owned(),
             1 => format!("{region} and 1 more region"),
             others => format!("{region} and {others} more regions"),
         };
-        Some(ShownError::new(&format!("Slow from {places}{figures}"), ""))
+        Some(ShownError::new(
+            &format!("Slow from {places}: {figures}"),
+            "",
+        ))
     }
 
     /// Adds the regions to an error that only some of them get.
@@ -198,10 +195,15 @@ impl MonitorPage<'_> {
         }
     }
 
-    /// Returns the verdict's explanation without the error, if agents still report that error.
-    pub(super) fn why(&self) -> &str {
+    /// Returns the verdict's explanation without what the lines above it say: an error that agents still
+    /// report, and a slow probe's duration, which the explanation takes from another agent.
+    pub(super) fn why(&self) -> String {
         let brief = self.status.why_without_error.as_ref();
-        brief.unwrap_or(&self.status.why)
+        let has_figures = !self.status.is_ignored && self.slowdown().is_some();
+        let sentences = brief.unwrap_or(&self.status.why).split_inclusive(". ");
+        let rest =
+            sentences.filter(|sentence| !(has_figures && sentence.starts_with("A probe takes ")));
+        rest.collect()
     }
 
     pub(super) fn open_problems(&self) -> Vec<(&Incident, &IncidentMember)> {
