@@ -14,6 +14,7 @@ mod invitations;
 mod monitors;
 mod network_findings;
 mod phases;
+mod repeats;
 mod resources;
 mod results;
 mod server_login;

@@ -204,3 +204,68 @@ async fn operator_reads_the_manual() {
     script.args([format!("http://{}", rig.http), rig.key()]);
     assert!(script.status().await.unwrap().success());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operator_clicks_every_button_twice() {
+    let Some(mut script) = browser::script("twice.mjs") else {
+        return;
+    };
+    let server = Server::start(Options::new(Dialect::Modern)).await.unwrap();
+    let hook = Receiver::start(Service::Webhook).await.unwrap();
+    let coordinator = Coordinator::start_with_rate_limit(100_000).await;
+    let _agent = Agent::start(&coordinator, "eu-1", "eu").await;
+
+    let docs = json!(["docs"]);
+    let components = json!([{ "name": "Docs", "monitors": docs }]);
+    let tomorrow = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24);
+    let mut last = json!(null);
+    for (method, path, body) in [
+        ("PUT", "monitors/docs", json!({ "url": server.url() })),
+        ("PUT", "channels/hook", hook.channel()),
+        ("PUT", "routes/all", json!({ "channels": ["hook"] })),
+        (
+            "PUT",
+            "slos/docs",
+            json!({ "monitors": docs, "objective": 99.9 }),
+        ),
+        (
+            "PUT",
+            "status-pages/main",
+            json!({ "title": "Status", "components": components }),
+        ),
+        (
+            "POST",
+            "incidents",
+            json!({ "title": "Slow", "monitors": docs, "note": "Seen" }),
+        ),
+        (
+            "POST",
+            "deploys",
+            json!({ "monitors": docs, "version": "1.0" }),
+        ),
+        ("POST", "gates", json!({ "monitor": "docs", "deploy": 1 })),
+        (
+            "POST",
+            "maintenance",
+            json!({ "monitors": docs, "from": tomorrow.to_string(), "for": "1h" }),
+        ),
+        (
+            "POST",
+            "invitations",
+            json!({ "name": "dana", "scope": "respond" }),
+        ),
+    ] {
+        let response = coordinator
+            .call(method, &format!("/api/v1/{path}"), &body.to_string())
+            .await;
+        assert!(response.status < 300, "{path}: {}", response.body);
+        last = response.json();
+    }
+
+    let base = format!("http://{}", coordinator.bound.http);
+    script.args([&base, &coordinator.key, last["url"].as_str().unwrap()]);
+    assert!(
+        script.status().await.unwrap().success(),
+        "see the script's errors"
+    );
+}

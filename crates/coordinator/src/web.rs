@@ -21,6 +21,7 @@ mod login;
 mod manual;
 mod mesh;
 mod monitor;
+mod once;
 mod overview;
 mod phases;
 mod probes;
@@ -50,6 +51,7 @@ use crate::access::sso::settings::CALLBACK_PATH;
 use crate::api::sessions::{in_process_router, limit_anonymous};
 use crate::state::AppState;
 use failure::Failure;
+use once::Tie;
 
 /// What the handlers of the web UI share.
 #[derive(Debug)]
@@ -61,6 +63,7 @@ struct Web {
     charts: charts::ChartCache,
     probes: probes::ProbeCache,
     logins: setup::oauth::PendingLogins,
+    submissions: once::Submissions,
     /// The first search builds it.
     manual: OnceCell<ManualIndex>,
 }
@@ -76,8 +79,10 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         charts: charts::ChartCache::default(),
         probes: probes::ProbeCache::default(),
         logins: setup::oauth::PendingLogins::default(),
+        submissions: once::Submissions::default(),
         manual: OnceCell::new(),
     });
+    let once = |tie| from_fn_with_state((Arc::clone(&web), tie), once::guard);
     let open = Router::new()
         .route("/ui/login", get(login::show).post(login::submit))
         .route(
@@ -88,9 +93,13 @@ pub(crate) fn router(state: Arc<AppState>) -> Router {
         .route("/ui/sso", get(sso::begin))
         .route(CLIENT_DOCUMENT_PATH, get(setup::oauth::client_document))
         .route(CALLBACK_PATH, get(sso::finish))
+        .route_layer(from_fn(once::mark))
+        .route_layer(once(Tie::Visitor))
         .route_layer(anonymous);
     session_routes()
+        .route_layer(from_fn(once::mark))
         .route_layer(from_fn_with_state(Arc::clone(&web), session::require))
+        .route_layer(once(Tie::Session))
         .route("/", get(Redirect::to("/ui")))
         .route("/ui/", get(Redirect::to("/ui")))
         .merge(open)
@@ -116,7 +125,7 @@ fn session_routes() -> Router<Arc<Web>> {
     Router::new()
         .route("/ui", get(overview::show))
         .route("/ui/bulk", get(Redirect::to("/ui")).post(bulk::submit))
-        .route("/ui/logout", post(login::log_out))
+        .route(session::LOGOUT_PATH, post(login::log_out))
         .merge(setup::routes())
         .route("/ui/monitors/{name}", get(monitor::show))
         .route("/ui/monitors/{name}/pause", post(monitor::pause))

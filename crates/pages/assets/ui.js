@@ -104,7 +104,7 @@
   }
 
   function morphAttributes(current, next) {
-    const isUserState = (name) => name === "open" || name === "aria-busy";
+    const isUserState = (name) => ["open", "aria-busy", "data-sent"].includes(name);
     for (const name of current.getAttributeNames()) {
       if (!next.hasAttribute(name) && !isUserState(name)) current.removeAttribute(name);
     }
@@ -115,10 +115,13 @@
     }
   }
 
+  // A second click must send the same fields as the first, or the server takes it for another action.
+  const KEPT = "[data-keep], select, textarea, input:not([type=hidden]), [data-sent] input";
+
   function morph(current, next) {
     if (current.nodeType !== Node.ELEMENT_NODE) {
       if (current.data !== next.data && !isSelected(current)) current.data = next.data;
-    } else if (!current.matches("[data-keep], select, textarea, input:not([type=hidden])") && !isHeld(current)) {
+    } else if (!current.matches(KEPT) && !isHeld(current)) {
       morphAttributes(current, next);
       morphChildren(current, next);
     }
@@ -442,11 +445,15 @@
     else if (event.target.id === "print") print();
     else if (event.target.closest("svg.plot")) openPast(event);
   });
-  // A probe takes seconds, so its button shows that the request is under way.
-  document.addEventListener("submit", (event) => event.submitter?.setAttribute("aria-busy", "true"));
+  document.addEventListener("submit", (event) => {
+    event.target.setAttribute("data-sent", "");
+    // A probe takes seconds, so its button shows that the request is under way.
+    event.submitter?.setAttribute("aria-busy", "true");
+  });
   addEventListener("pageshow", () => {
     showSelection();
     for (const button of document.querySelectorAll("[aria-busy]")) button.removeAttribute("aria-busy");
+    for (const form of document.querySelectorAll("[data-sent]")) form.removeAttribute("data-sent");
   });
   if (document.body.dataset.refresh) startRefreshing();
 })();

@@ -45,7 +45,7 @@ pub use form::{Field, FormContent, FormPage, Input, Item, Section};
 pub use frame::{Frame, Notice, Scopes};
 pub use gate::GatePage;
 pub use incidents::{IncidentFilters, IncidentPage, IncidentsPage, Surroundings};
-pub use login::{ErrorPage, InvitationPage, LoginPage};
+pub use login::{AlreadyDonePage, ErrorPage, InvitationPage, LoginPage};
 pub use maintenance::MaintenancePage;
 pub use manual::{Article, Hit, ManualIndex, ManualPage, ManualSearchPage};
 pub use mesh::MeshPage;

@@ -29,6 +29,11 @@ pub struct InvitationPage<'a> {
     pub key: Option<&'a str>,
 }
 
+/// The response to a form that has been sent before, once its result is no longer held.
+#[derive(Debug, Clone, Copy, Template)]
+#[template(path = "already_done.html")]
+pub struct AlreadyDonePage;
+
 /// The page for a request that failed.
 #[derive(Debug, Clone, Copy, Template)]
 #[template(path = "error.html")]

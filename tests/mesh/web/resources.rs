@@ -158,9 +158,10 @@ async fn saving_an_unchanged_resource_changes_nothing_and_a_stale_form_is_reject
             api(&coordinator, "PUT", &path, spec.clone()).await;
             let before = read(&coordinator, &path).await;
             let page = browser.page(&format!("/ui/{path}/edit")).await;
+            let unsent = browser.page(&format!("/ui/{path}/edit")).await;
             let status = if plural == "channels" { 424 } else { 303 };
             expect(&send(&browser, &page, &[]).await, status, "");
-            if let Some((old, page)) = earlier.insert(plural, (before.clone(), page))
+            if let Some((old, page)) = earlier.insert(plural, (before.clone(), unsent))
                 && old != before
             {
                 expect(&send(&browser, &page, &[]).await, 412, "This has changed");

@@ -119,7 +119,8 @@ async fn login_link_works_once_and_a_preview_does_not_use_it() {
     let prefetch = [NAVIGATION[0], NAVIGATION[1], ("sec-purpose", "prefetch")];
     for (method, headers) in [("GET", &[][..]), ("GET", &prefetch), ("HEAD", &NAVIGATION)] {
         let preview = browser.send(method, &path, headers, &[]).await;
-        assert_eq!((preview.status, preview.header("set-cookie")), (200, None));
+        let cookie = preview.header("set-cookie").unwrap_or_default();
+        assert!(preview.status == 200 && !cookie.contains("parallax_session"));
     }
     let login = browser.send("GET", &path, &NAVIGATION, &[]).await;
     let session = browser.clone().accept(&login).await;

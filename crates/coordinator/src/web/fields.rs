@@ -1,6 +1,6 @@
 //! The fields of a query string or a form.
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, Bytes, to_bytes};
 use http::StatusCode;
 use url::form_urlencoded;
 
@@ -8,6 +8,15 @@ use super::failure::Failure;
 
 /// Maximum size of a form. It equals the limit on the API's request bodies.
 const MAX_FORM_BYTES: usize = 64 << 10;
+
+/// Reads the body of a form.
+pub(super) async fn read_body(body: Body) -> Result<Bytes, Failure> {
+    to_bytes(body, MAX_FORM_BYTES).await.map_err(|_| {
+        let detail = "The form is larger than 64 KiB or did not arrive completely. Go back, \
+                      shorten the text and send it again.";
+        Failure::new(StatusCode::PAYLOAD_TOO_LARGE, detail)
+    })
+}
 
 /// Names and values, as they were sent. Parsing never fails: invalid UTF-8 is replaced.
 #[derive(Clone, Default)]
@@ -23,15 +32,10 @@ impl Fields {
     }
 
     pub(super) async fn of_body(body: Body) -> Result<Self, Failure> {
-        let body = to_bytes(body, MAX_FORM_BYTES).await.map_err(|_| {
-            let detail = "The form is larger than 64 KiB or did not arrive completely. Go back, \
-                          shorten the text and send it again.";
-            Failure::new(StatusCode::PAYLOAD_TOO_LARGE, detail)
-        })?;
-        Ok(Self::parse(&body))
+        Ok(Self::parse(&read_body(body).await?))
     }
 
-    fn parse(encoded: &[u8]) -> Self {
+    pub(super) fn parse(encoded: &[u8]) -> Self {
         // Browsers send each line break of a text area as CRLF.
         let fields = form_urlencoded::parse(encoded)
             .map(|(name, value)| (name.into_owned(), value.replace("\r\n", "\n")));

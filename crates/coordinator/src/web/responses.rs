@@ -46,7 +46,7 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     response
 }
 
-fn is_html(response: &Response) -> bool {
+pub(super) fn is_html(response: &Response) -> bool {
     let media = response.headers().get(header::CONTENT_TYPE);
     media.is_some_and(|media| media.as_bytes().starts_with(b"text/html"))
 }

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Redirect, Response};
-use cookie::{Cookie, SameSite};
+use cookie::{Cookie, CookieBuilder, SameSite};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use url::{Position, Url};
@@ -26,7 +26,8 @@ use crate::base::clock::unix_ms;
 use crate::base::token_hash;
 use crate::state::AppState;
 
-const COOKIE: &str = "parallax_session";
+pub(super) const COOKIE: &str = "parallax_session";
+pub(super) const LOGOUT_PATH: &str = "/ui/logout";
 
 /// A session whose key has been verified for this request.
 pub(super) struct Session {
@@ -58,27 +59,49 @@ pub(super) fn set_cookie(
 ) -> String {
     let (token, lifetime) =
         session.map_or(("", 0), |(token, it)| (token, it.as_ms().cast_signed()));
-    // A browser that bypasses the TLS proxy, as with a forwarded port, may drop a secure cookie.
-    let origin = header_url(request, header::ORIGIN);
-    let is_plain = origin.is_some_and(|origin| origin.scheme() == "http");
-    Cookie::build((COOKIE, token))
-        .path("/ui")
-        .http_only(true)
-        .same_site(SameSite::Lax)
-        .secure(!is_plain && is_https(state, request))
+    ui_cookie(state, request, COOKIE, token)
         .max_age(cookie::time::Duration::milliseconds(lifetime))
         .to_string()
 }
 
-/// Returns the request's session, or `None` if it has none. Ends a session whose key is no longer
-/// valid.
+/// Starts a cookie that only the UI's own pages send.
+pub(super) fn ui_cookie<'a>(
+    state: &AppState,
+    request: &HeaderMap,
+    name: &'a str,
+    value: &'a str,
+) -> CookieBuilder<'a> {
+    // A browser that bypasses the TLS proxy, as with a forwarded port, may drop a secure cookie.
+    let origin = header_url(request, header::ORIGIN);
+    let is_plain = origin.is_some_and(|origin| origin.scheme() == "http");
+    Cookie::build((name, value))
+        .path("/ui")
+        .http_only(true)
+        .same_site(SameSite::Lax)
+        .secure(!is_plain && is_https(state, request))
+}
+
+/// Returns whether a session has this token, without verifying its key.
+pub(super) fn exists(state: &AppState, token: &str) -> bool {
+    let now_ms = unix_ms(telemetry::clock::wall());
+    state.clients.sessions.find(token, now_ms).is_some()
+}
+
+/// Returns the request's session, or `None` if it has none.
 pub(super) async fn current(
     state: &AppState,
     headers: &HeaderMap,
 ) -> Result<Option<Session>, Failure> {
+    match token(headers) {
+        Some(token) => find(state, token).await,
+        None => Ok(None),
+    }
+}
+
+/// Returns the session with this token, if there is one. Ends a session whose key is no longer valid.
+pub(super) async fn find(state: &AppState, token: String) -> Result<Option<Session>, Failure> {
     let (sessions, now_ms) = (&state.clients.sessions, unix_ms(telemetry::clock::wall()));
-    let found = token(headers).and_then(|token| Some((sessions.find(&token, now_ms)?, token)));
-    let Some((proof, token)) = found else {
+    let Some(proof) = sessions.find(&token, now_ms) else {
         return Ok(None);
     };
     match authenticate(state, &proof).await {
@@ -150,7 +173,7 @@ fn without_session(state: &AppState, head: &Parts) -> Result<Response, Failure> 
         let next = if next == "/ui" { "" } else { next };
         return Ok(Redirect::to(&with_query("/ui/login", &[("next", next)])).into_response());
     }
-    if head.uri.path() == "/ui/logout" {
+    if head.uri.path() == LOGOUT_PATH {
         return Ok(Redirect::to("/ui/login").into_response());
     }
     let referrer = header_url(&head.headers, header::REFERER);

@@ -134,7 +134,6 @@ pub(super) async fn invite(
 }
 
 async fn key_request(form: &Form<'_>) -> Result<Value, Failure> {
-    // This also stops a reload from creating a second key.
     let has_name = |it: &Key| it.name.trim_end_matches(INVITED) == form.get("name");
     if all(form.visit).await?.iter().any(has_name) {
         return Err(Failure::field(
