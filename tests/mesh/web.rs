@@ -11,6 +11,7 @@ mod deploys;
 mod forms;
 mod ignored;
 mod invitations;
+mod mistakes;
 mod monitors;
 mod network_findings;
 mod phases;

@@ -15,6 +15,7 @@ mod client;
 mod deploys;
 mod failure;
 mod fields;
+mod filters;
 mod form;
 mod incidents;
 mod login;
@@ -122,35 +123,38 @@ pub(crate) fn needs_monitors(route: &str) -> bool {
 /// Returns the routes that need a session.
 fn session_routes() -> Router<Arc<Web>> {
     let not_found = Failure::new(StatusCode::NOT_FOUND, "There is no page at this address.");
+    let with_filters = Router::new()
+        .route("/ui/monitors/{name}", get(monitor::show))
+        .route("/ui/incidents", get(incidents::list))
+        .route("/ui/deploys", get(deploys::list))
+        .route("/ui/slos/{name}", get(slos::show))
+        .route("/ui/report", get(reports::uptime))
+        .route("/ui/monitors/{name}/past", get(reports::past_status))
+        .route("/ui/audit", get(audit::show))
+        .route_layer(from_fn(filters::keep_form));
     Router::new()
         .route("/ui", get(overview::show))
+        .merge(with_filters)
         .route("/ui/bulk", get(Redirect::to("/ui")).post(bulk::submit))
         .route(session::LOGOUT_PATH, post(login::log_out))
         .merge(setup::routes())
-        .route("/ui/monitors/{name}", get(monitor::show))
         .route("/ui/monitors/{name}/pause", post(monitor::pause))
         .route("/ui/monitors/{name}/resume", post(monitor::resume))
         .route("/ui/monitors/{name}/approve", post(monitor::approve))
         .route("/ui/monitors/{name}/probe", post(monitor::probe))
         .route("/ui/monitors/{name}/traces", post(monitor::trace))
-        .route("/ui/incidents", get(incidents::list))
         .route("/ui/incidents/{id}", get(incidents::show))
         .route("/ui/incidents/{id}/ack", post(incidents::acknowledge))
         .route("/ui/incidents/{id}/notes", post(incidents::note))
         .route("/ui/incidents/{id}/resolve", post(incidents::resolve))
-        .route("/ui/deploys", get(deploys::list))
         .route("/ui/deploys/{id}", get(deploys::show))
         .route("/ui/gates/{id}", get(deploys::show_gate))
         .route("/ui/gates/{id}/override", post(deploys::override_gate))
         .route("/ui/slos", get(slos::list))
-        .route("/ui/slos/{name}", get(slos::show))
         .route("/ui/slos/{name}/report.csv", get(slos::report))
-        .route("/ui/report", get(reports::uptime))
         .route("/ui/report.csv", get(reports::csv))
-        .route("/ui/monitors/{name}/past", get(reports::past_status))
         .route("/ui/manual", get(manual::index))
         .route("/ui/manual/{*path}", get(manual::show))
-        .route("/ui/audit", get(audit::show))
         .route("/ui/mesh", get(mesh::show))
         .route("/ui/channels/{name}/test", post(mesh::test_channel))
         .route("/ui/deliveries/{id}/retry", post(mesh::retry))

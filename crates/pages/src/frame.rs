@@ -1,6 +1,6 @@
 //! What all pages of a session have in common.
 
-use api_types::Time;
+use api_types::{FieldError, Time};
 
 /// The session and request for which a page is rendered. Its only form is `/ui/logout`.
 #[derive(Debug, Clone, Copy, Default)]
@@ -24,6 +24,8 @@ pub struct Frame<'a> {
     pub notice: Option<Notice<'a>>,
     /// The fields of a rejected form. The page shows them again, so that no typed text is lost.
     pub draft: &'a [(String, String)],
+    /// What is wrong with those fields.
+    pub errors: &'a [FieldError],
 }
 
 /// The actions that a session may perform.
@@ -37,6 +39,10 @@ pub struct Scopes {
     pub respond: bool,
     /// Retry deliveries and test channels.
     pub admin: bool,
+    /// Add and revoke agents.
+    pub agents: bool,
+    /// Whether the key is restricted to some monitors, so that it cannot see what all of them share.
+    pub is_restricted: bool,
 }
 
 /// A message at the top of a page. It stays while the page refreshes.
@@ -49,6 +55,24 @@ pub enum Notice<'a> {
 }
 
 impl Frame<'_> {
+    /// Returns the rejected value of a field, or `usual` if the rejected form has no such field.
+    pub(crate) fn typed_or(&self, field: &str, usual: impl ToString) -> String {
+        let found = self.draft.iter().find(|(name, _)| name == field);
+        found.map_or_else(|| usual.to_string(), |(_, value)| value.clone())
+    }
+
+    /// Returns the rejected value of a field for a time.
+    pub(crate) fn typed_time(&self, field: &str) -> Option<Time> {
+        crate::Period::time(field, self.typed(field)).ok()
+    }
+
+    /// Returns what is wrong with a field.
+    pub(crate) fn error(&self, field: &str) -> Option<&str> {
+        let mut errors = self.errors.iter();
+        let found = errors.find(|error| error.pointer.strip_prefix('/') == Some(field));
+        found.map(|error| &*error.detail)
+    }
+
     /// Returns the rejected value of a form field, or an empty string.
     pub(crate) fn typed(&self, field: &str) -> &str {
         let found = self.draft.iter().find(|(name, _)| name == field);

@@ -8,7 +8,7 @@ use notify::outbox::RetryError as Refusal;
 
 use super::Shared;
 use super::problem::{Id, Problem};
-use super::query::{Query, invalid_query};
+use super::query::{Query, invalid_parameter};
 use crate::notifications::{DeliveryFilter, RetryError};
 
 /// Sends a test message. A failure of the service is a result, not an error of the request.
@@ -65,8 +65,9 @@ fn filter(query: &Query) -> Result<DeliveryFilter, Problem> {
         limit: query.limit()?,
     };
     if !filter.has_valid_cursor() {
-        return Err(invalid_query(
-            "cursor: must be the `next_cursor` of the previous page",
+        return Err(invalid_parameter(
+            "cursor",
+            "must be the `next_cursor` of the previous page",
         ));
     }
     Ok(filter)

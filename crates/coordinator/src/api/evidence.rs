@@ -16,7 +16,7 @@ use super::history::subject::Subject;
 use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
-use super::query::{Query, invalid_query};
+use super::query::{Query, invalid_parameter};
 use crate::base::clock::unix_ms;
 use crate::history::rollups::{TimestampResolver, by_age};
 
@@ -113,7 +113,10 @@ impl Cursor {
             })
         });
         cursor.ok_or_else(|| {
-            invalid_query("after: invalid cursor; use the `next` value of the previous page")
+            invalid_parameter(
+                "after",
+                "invalid cursor; use the `next` value of the previous page",
+            )
         })
     }
 }

@@ -23,7 +23,7 @@ use super::Shared;
 use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
-use super::query::{Query, invalid_query};
+use super::query::{Query, invalid_parameter};
 use crate::base::clock::unix_ms;
 use crate::history::tools::ToolReader;
 use crate::record::Audience;
@@ -113,8 +113,9 @@ pub(super) async fn tool_latency(
     let to = to.map_or(now, unix_ms).min(now);
     let from = from.map_or(to.saturating_sub(store::PIECE_MS), unix_ms);
     if from >= to {
-        return Err(invalid_query(
-            "from: must be in the past and earlier than `to`",
+        return Err(invalid_parameter(
+            "from",
+            "must be in the past and earlier than `to`",
         ));
     }
 

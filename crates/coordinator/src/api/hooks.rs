@@ -18,7 +18,7 @@ use super::Shared;
 use super::deploys::Key;
 use super::monitors::parse_id;
 use super::problem::{Json, Problem};
-use super::query::{Query, invalid_query};
+use super::query::{Query, invalid_parameter};
 use crate::access::audit::{Target, Unchanged};
 use crate::deploys::{Deploys, Requester};
 
@@ -165,8 +165,9 @@ fn monitors(query: &Query) -> Result<Vec<MonitorId>, Problem> {
     let monitors: Result<Vec<MonitorId>, Problem> = query.all("monitor").map(parse_id).collect();
     let monitors = monitors?;
     if !(1..=100).contains(&monitors.len()) {
-        return Err(invalid_query(
-            "monitor: name 1 to 100 monitors in the URL, as in ?monitor=docs&monitor=search",
+        return Err(invalid_parameter(
+            "monitor",
+            "name 1 to 100 monitors in the URL, as in ?monitor=docs&monitor=search",
         ));
     }
     Ok(monitors)

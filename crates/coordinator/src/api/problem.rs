@@ -30,7 +30,7 @@ pub(super) struct Problem {
     retry_after: Option<u64>,
     /// Added to the response's extensions, so that middleware can suggest a similar name.
     unknown_monitor: Option<UnknownMonitor>,
-    /// The field that could not be decoded. The web UI reads it from the response's extensions.
+    /// The field or query parameter that is invalid. The web UI reads it from the response's extensions.
     field: Option<Box<api_types::FieldError>>,
 }
 
@@ -189,6 +189,20 @@ impl<S: Send + Sync> FromRequestParts<S> for Id {
 /// Parses the monitor fields of a body that also has fields of its own.
 pub(super) fn parse_spec(fields: Map<String, Value>) -> Result<MonitorDefinition, Problem> {
     Ok(model::fields::read(Value::Object(fields))?)
+}
+
+impl Problem {
+    /// Names the query parameter that the problem is about, so that a form can mark it.
+    pub(super) fn at_parameter(self, name: &str, detail: impl Into<String>) -> Self {
+        let field = api_types::FieldError {
+            pointer: format!("/{name}"),
+            detail: detail.into(),
+        };
+        Self {
+            field: Some(Box::new(field)),
+            ..self
+        }
+    }
 }
 
 impl From<model::fields::Error> for Problem {

@@ -66,13 +66,13 @@ impl QuerySpec {
                 if has(QueryRule::IgnoreUnknown) {
                     continue;
                 }
-                return Err(query.invalid(self.describe_unknown(&excerpt(&name))));
+                return Err(query.reject(self.describe_unknown(&excerpt(&name))));
             };
             if value.is_empty() && has(QueryRule::IgnoreEmpty(name)) {
                 continue;
             }
             if !has(QueryRule::AllowRepeated) && query.get(name).is_some() {
-                return Err(query.invalid(format!("{name}: must not be given more than once")));
+                return Err(query.invalid(name, "must not be given more than once"));
             }
             query.values.push((name, value.into_owned()));
         }
@@ -141,7 +141,7 @@ impl Query {
         let last = self
             .all(name)
             .try_fold(None, |_, text| parse(text).map(Some));
-        last.map_err(|error| self.invalid(format!("{name}: {error}")))
+        last.map_err(|error| self.invalid(name, error))
     }
 
     /// Parses a parameter whose values are repeated or separated by commas.
@@ -152,7 +152,7 @@ impl Query {
     ) -> Result<Vec<T>, Problem> {
         let values = self.all(name).flat_map(|text| text.split(','));
         let values: Result<_, E> = values.map(|text| parse(text.trim())).collect();
-        values.map_err(|error| self.invalid(format!("{name}: {error}")))
+        values.map_err(|error| self.invalid(name, error))
     }
 
     /// Returns a boolean parameter, which is `false` if it is absent.
@@ -187,7 +187,7 @@ impl Query {
         let (from, to) = self.period(zone)?;
         let (from, to) = (from.map(unix_ms), to.map(unix_ms));
         if from.zip(to).is_some_and(|(from, to)| from > to) {
-            return Err(self.invalid("from: must not be later than `to`"));
+            return Err(self.invalid("from", "must not be later than `to`"));
         }
         Ok((from, to))
     }
@@ -216,12 +216,22 @@ impl Query {
         self.value("after", |it| it.parse().map_err(|_| fault))
     }
 
-    fn invalid(&self, detail: impl Into<String>) -> Problem {
+    fn invalid(&self, name: &str, fault: impl Display) -> Problem {
+        let problem = self.reject(format!("{name}: {fault}"));
+        problem.at_parameter(name, fault.to_string())
+    }
+
+    fn reject(&self, detail: String) -> Problem {
         if self.reports_fields {
             return Problem::new(StatusCode::BAD_REQUEST, "query", detail);
         }
         invalid_query(detail)
     }
+}
+
+/// Rejects the value of one parameter.
+pub(super) fn invalid_parameter(name: &str, fault: impl Display) -> Problem {
+    invalid_query(format!("{name}: {fault}")).at_parameter(name, fault.to_string())
 }
 
 pub(super) fn invalid_query(detail: impl Into<String>) -> Problem {

@@ -19,7 +19,7 @@ use super::history::subject::Subject;
 use super::keys::Caller;
 use super::monitors::parse_id;
 use super::problem::{Id, Problem};
-use super::query::{DEFAULT_LIMIT, Query, invalid_query, quoted};
+use super::query::{DEFAULT_LIMIT, Query, invalid_parameter, quoted};
 use super::statuses::{cursor, parse_cursor};
 use super::{Shared, slos};
 use crate::base::clock::{duration_ms, unix_ms};
@@ -150,9 +150,10 @@ fn periods(query: &Query, zone: &TimeZone, now: Ms) -> Result<Periods, Problem> 
             let current = Month::containing((now / 1000).saturating_add_signed(offset.into()));
             let month = month.unwrap_or(current);
             if month > current {
-                return Err(invalid_query(format!(
-                    "month: {month} has not begun; use {current} or an earlier month"
-                )));
+                return Err(invalid_parameter(
+                    "month",
+                    format!("{month} has not begun; use {current} or an earlier month"),
+                ));
             }
             let seconds = month.seconds();
             let previous = Month::containing(seconds.start.saturating_sub(1)).seconds();
@@ -165,16 +166,18 @@ fn periods(query: &Query, zone: &TimeZone, now: Ms) -> Result<Periods, Problem> 
         (None, (Some(from), to)) => {
             let to = to.unwrap_or(now).min(now);
             if !(1..=MAX_PERIOD).contains(&to.saturating_sub(from)) {
-                return Err(invalid_query(
-                    "from: must be in the past, and at most 400 days before the end of the period",
+                return Err(invalid_parameter(
+                    "from",
+                    "must be in the past, and at most 400 days before the end of the period",
                 ));
             }
             (from.saturating_sub(to - from), from, to)
         }
-        (None, (None, Some(_))) => return Err(invalid_query("to: needs `from`")),
+        (None, (None, Some(_))) => return Err(invalid_parameter("to", "needs `from`")),
         (Some(_), _) => {
-            return Err(invalid_query(
-                "month: cannot be combined with `from` or `to`; remove one",
+            return Err(invalid_parameter(
+                "month",
+                "cannot be combined with `from` or `to`; remove one",
             ));
         }
     };
@@ -235,10 +238,13 @@ pub(super) async fn past_status(
     let now = unix_ms(telemetry::clock::wall());
     let at = query.time("at")?.map_or(now, unix_ms);
     if at > now + CLOCK_TOLERANCE {
-        return Err(invalid_query(format!(
-            "at: is in the future; check its time zone, because it is now {:.0}",
-            Time::from_unix_ms(now)
-        )));
+        return Err(invalid_parameter(
+            "at",
+            format!(
+                "is in the future; check its time zone, because it is now {:.0}",
+                Time::from_unix_ms(now)
+            ),
+        ));
     }
     let interval = state
         .scheduling
@@ -250,7 +256,7 @@ pub(super) async fn past_status(
         .value("within", str::parse::<Period>)?
         .map_or(interval.clamp(DEFAULT_WITHIN, MAX_WITHIN), Period::duration);
     if within > MAX_WITHIN {
-        return Err(invalid_query("within: must be at most 12h"));
+        return Err(invalid_parameter("within", "must be at most 12h"));
     }
 
     let reader = PastReader {
@@ -270,9 +276,12 @@ pub(super) async fn past_status(
     let status = reader
         .read(&monitor, span, at.min(now), duration_ms(within))
         .await?;
-    status
-        .map(Json)
-        .ok_or_else(|| invalid_query("at: is before this monitor was created; choose a later time"))
+    status.map(Json).ok_or_else(|| {
+        invalid_parameter(
+            "at",
+            "is before this monitor was created; choose a later time",
+        )
+    })
 }
 
 pub(super) async fn settings(State(state): Shared) -> Json<DescribedSettings> {

@@ -12,7 +12,7 @@ use slo::Month;
 use super::Shared;
 use super::keys::Caller;
 use super::problem::{Id, Problem};
-use super::query::{Query, invalid_query, quoted};
+use super::query::{Query, invalid_parameter, quoted};
 use crate::base::clock::unix_ms;
 use crate::state::AppState;
 
@@ -60,9 +60,10 @@ pub(super) async fn status(
     let current = Month::containing(unix_ms(telemetry::clock::wall()) / 1000);
     let month = month.unwrap_or(current);
     if month > current {
-        return Err(invalid_query(format!(
-            "month: {month} has not begun; use {current} or an earlier month"
-        )));
+        return Err(invalid_parameter(
+            "month",
+            format!("{month} has not begun; use {current} or an earlier month"),
+        ));
     }
     let status = state.features.slos.status(&name, Some(month));
     let mut status = status.ok_or_else(not_found)?;

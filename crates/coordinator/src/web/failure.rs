@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use api_types::{FieldError, Problem};
+use axum::Extension;
 use axum::response::{Html, IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use pages::{ErrorPage, Template as _};
@@ -33,6 +34,14 @@ impl Failure {
 
     pub(super) fn bad_request(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, detail)
+    }
+
+    /// Rejects a query parameter.
+    pub(super) fn parameter(error: FieldError) -> Self {
+        Self {
+            errors: vec![error],
+            ..Self::bad_request("")
+        }
     }
 
     /// Rejects one field, given its JSON Pointer.
@@ -99,8 +108,11 @@ impl IntoResponse for Failure {
             status: self.status.as_u16(),
             detail: &self.message(),
         };
-        let retry_after = self.retry_after.map(|delay| [(header::RETRY_AFTER, delay)]);
+        let retry_after = self
+            .retry_after
+            .clone()
+            .map(|delay| [(header::RETRY_AFTER, delay)]);
         let html = Html(page.render().unwrap_or_default());
-        (self.status, retry_after, html).into_response()
+        (self.status, retry_after, Extension(self), html).into_response()
     }
 }

@@ -150,9 +150,9 @@ async fn period(visit: &Visit) -> Result<Period, Failure> {
     let now = telemetry::clock::wall().into();
     let [range, incident, from, to, ..] = PARAMETERS.map(|name| visit.query.get(name));
     match (range, incident, from, to) {
-        ("", "", "", "") => Period::last("1h", now).ok_or_else(String::new),
         (_, "", "", "") => {
-            Period::last(range, now).ok_or_else(|| "range: must be 1h, 24h, 7d or 30d".to_owned())
+            let period = Period::last(if range.is_empty() { "1h" } else { range }, now);
+            period.ok_or_else(|| Failure::bad_request("range: must be 1h, 24h, 7d or 30d"))
         }
         ("", _, "", "") => {
             let incident = visit
@@ -161,10 +161,11 @@ async fn period(visit: &Visit) -> Result<Period, Failure> {
                 .await?;
             Ok(Period::around(&incident, now))
         }
-        ("", "", _, _) => Period::between(from, to, now),
-        _ => Err("range: give only one of range, incident, or from and to".to_owned()),
+        ("", "", _, _) => Period::between(from, to, now).map_err(Failure::parameter),
+        _ => Err(Failure::bad_request(
+            "range: give only one of range, incident, or from and to",
+        )),
     }
-    .map_err(Failure::bad_request)
 }
 
 /// Returns a history that starts with the monitor's first verdict, if that is within its range.

@@ -149,6 +149,8 @@ pub(super) async fn require(
         query: Fields::of_query(head.uri.query()),
         form,
         outcome: None,
+        errors: Vec::new(),
+        rejected_query: None,
     };
     head.extensions.insert(visit);
     let request = Request::from_parts(head, Body::empty());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api_types::FieldError;
 use api_types::incidents::{Incident, IncidentList};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::StatusCode;
@@ -97,6 +98,10 @@ pub(super) struct Visit {
     pub(super) form: Fields,
     /// The status and notice of a page that is shown in response to a form.
     pub(super) outcome: Option<(StatusCode, String)>,
+    /// The invalid fields of that form.
+    pub(super) errors: Vec<FieldError>,
+    /// A query that was rejected. The page then has its default selection, and shows this as typed.
+    pub(super) rejected_query: Option<Fields>,
 }
 
 impl Visit {
@@ -127,6 +132,7 @@ impl Visit {
     /// Makes the page show why its form was rejected, and the text that was typed.
     pub(super) fn rejected(mut self, failure: &Failure) -> Self {
         self.outcome = Some((failure.status, failure.message()));
+        self.errors.clone_from(&failure.errors);
         self
     }
 
@@ -142,7 +148,7 @@ impl Visit {
         (!text.is_empty())
             .then(|| Period::time(name, text))
             .transpose()
-            .map_err(Failure::bad_request)
+            .map_err(Failure::parameter)
     }
 
     /// Returns the parameter `to`, as the end of the period that begins at `from`.
@@ -151,7 +157,7 @@ impl Visit {
         (!to.is_empty())
             .then(|| Period::end(self.query.get("from"), to))
             .transpose()
-            .map_err(Failure::bad_request)
+            .map_err(Failure::parameter)
     }
 
     /// Returns whether the request is a form that was sent.
@@ -170,18 +176,26 @@ impl Visit {
         };
         Ok(Frame {
             now: telemetry::clock::wall().into(),
-            refresh,
+            // A refresh would remove the errors.
+            refresh: if self.rejected_query.is_some() {
+                ""
+            } else {
+                refresh
+            },
             user: &self.key.name,
             scopes: Scopes {
                 write: self.has_scope(Scope::Write),
                 probe: self.has_scope(Scope::Probe),
                 respond: self.has_scope(Scope::Respond),
                 admin: self.has_scope(Scope::Admin),
+                agents: self.has_scope(Scope::Agents),
+                is_restricted: self.key.monitors.is_some(),
             },
             csrf: &self.csrf,
             open_incidents: self.open_incidents().await?,
             notice,
-            draft: &self.form.0,
+            draft: &self.rejected_query.as_ref().unwrap_or(&self.form).0,
+            errors: &self.errors,
         })
     }
 

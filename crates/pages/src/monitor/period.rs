@@ -1,7 +1,7 @@
 //! The period that a monitor's charts and probes cover.
 
 use api_types::incidents::Incident;
-use api_types::{DateOrTime, Time};
+use api_types::{DateOrTime, FieldError, Time};
 use jiff::{SignedDuration, Timestamp, civil, tz};
 
 /// The name, length and chart step of each period that ends now, in seconds.
@@ -38,6 +38,13 @@ fn shifted(time: Time, seconds: i64) -> Time {
     shifted.map_or(time, Time)
 }
 
+fn invalid(name: &str, detail: &str) -> FieldError {
+    FieldError {
+        pointer: format!("/{name}"),
+        detail: detail.to_owned(),
+    }
+}
+
 impl Period {
     /// Returns the period of a name such as `7d` that ends at `now`.
     #[must_use]
@@ -66,19 +73,19 @@ impl Period {
     /// Parses a time, which is in UTC unless it has an offset.
     ///
     /// # Errors
-    /// Returns a message that starts with `name`.
-    pub fn time(name: &str, text: &str) -> Result<Time, String> {
+    /// Returns an error about the parameter `name`.
+    pub fn time(name: &str, text: &str) -> Result<Time, FieldError> {
         let in_utc = |_| tz::Offset::UTC.to_timestamp(text.parse::<civil::DateTime>()?);
         let time = text.parse::<Timestamp>().or_else(in_utc);
         time.map(Time)
-            .map_err(|_| format!("{name}: must be a time such as 2026-11-20T14:00Z"))
+            .map_err(|_| invalid(name, "must be a time such as 2026-11-20T14:00Z"))
     }
 
     /// Like [`Self::time`], for the end of a period that begins at `from`. See [`DateOrTime::end`].
     ///
     /// # Errors
-    /// Returns a message that starts with `to`.
-    pub fn end(from: &str, to: &str) -> Result<Time, String> {
+    /// Returns an error about the parameter `to`.
+    pub fn end(from: &str, to: &str) -> Result<Time, FieldError> {
         match to.parse::<DateOrTime>() {
             Ok(to) => Ok(Time(to.end(from.parse().ok(), &tz::TimeZone::UTC))),
             Err(_) => Self::time("to", to),
@@ -88,8 +95,8 @@ impl Period {
     /// Parses the ends of a period. A time without an offset is in UTC, and an empty `to` is now.
     ///
     /// # Errors
-    /// Returns a message that names the parameter.
-    pub fn between(from: &str, to: &str, now: Time) -> Result<Self, String> {
+    /// Returns an error that names the parameter.
+    pub fn between(from: &str, to: &str, now: Time) -> Result<Self, FieldError> {
         let start = Self::time("from", from)?.max(Time::default());
         let to = if to.is_empty() {
             now
@@ -98,7 +105,7 @@ impl Period {
         }
         .min(now);
         if start.0.as_second() >= to.0.as_second() {
-            return Err("from: must be in the past and earlier than `to`".to_owned());
+            return Err(invalid("from", "must be in the past and earlier than `to`"));
         }
         Ok(Self {
             kind: Kind::Custom,
@@ -165,7 +172,11 @@ mod tests {
     #[test]
     fn custom_period_is_utc_unless_it_has_an_offset() {
         let now = Time("2026-11-20T14:00:00Z".parse().unwrap());
-        let query = |from, to| Period::between(from, to, now).map(|period| period.query());
+        let query = |from, to| {
+            Period::between(from, to, now)
+                .map(|period| period.query())
+                .map_err(|error| format!("{}:", &error.pointer[1..]))
+        };
         let expected = Ok("from=2026-11-20T10:00:00Z&to=2026-11-20T14:00:00Z".to_owned());
         assert_eq!(query("2026-11-20T10:00", ""), expected);
         assert_eq!(query("2026-11-20T15:30+05:30", "2027-01-01"), expected);

@@ -26,6 +26,8 @@ pub(super) const ALL_SCOPES: Scopes = Scopes {
     probe: true,
     respond: true,
     admin: true,
+    agents: true,
+    is_restricted: false,
 };
 
 pub(super) fn frame(scopes: Scopes) -> Frame<'static> {

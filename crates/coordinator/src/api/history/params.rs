@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use window::{Level, cover};
 
 use crate::api::problem::Problem;
-use crate::api::query::{Query, invalid_query, quoted};
+use crate::api::query::{Query, invalid_parameter, quoted};
 use crate::history::retention::Retention;
 
 /// Maximum number of points in a response.
@@ -67,8 +67,9 @@ impl HistoryQuery {
         let default_length = step.map_or(DAY_S, |step| DAY_S.min(DEFAULT_POINTS * step));
         let from = from.map_or(to.saturating_sub(default_length), seconds);
         if from >= to {
-            return Err(invalid_query(
-                "from: must be in the past and earlier than `to`",
+            return Err(invalid_parameter(
+                "from",
+                "must be in the past and earlier than `to`",
             ));
         }
         let plan = |step: u64| {
@@ -86,7 +87,7 @@ impl HistoryQuery {
                 .filter(|step| (to - from) / step <= DEFAULT_POINTS);
             let mut fitting = steps.filter_map(|step| Some((step, plan(step).ok()?)));
             let too_long =
-                || invalid_query("from: the range is too long; request less than 16 years");
+                || invalid_parameter("from", "the range is too long; request less than 16 years");
             fitting.next().ok_or_else(too_long)?
         };
         Ok(Self {
@@ -109,10 +110,13 @@ fn check_limits(
 ) -> Result<(), Problem> {
     let points = (range.end - range.start) / step;
     if points > MAX_POINTS {
-        return Err(invalid_query(format!(
-            "step: the range would have {points} points, but the limit is {MAX_POINTS}; use a \
+        return Err(invalid_parameter(
+            "step",
+            format!(
+                "the range would have {points} points, but the limit is {MAX_POINTS}; use a \
              larger step or a shorter range"
-        )));
+            ),
+        ));
     }
     let coarser = |level: Level| match level {
         Level::Minute => "whole hours",
@@ -123,22 +127,28 @@ fn check_limits(
         let word = level.as_str();
         let read = (part.end - part.start) / level.seconds();
         if read > MAX_ROLLUPS {
-            return Err(invalid_query(format!(
-                "step: the query would read {read} per-{word} rollups, but the limit is \
+            return Err(invalid_parameter(
+                "step",
+                format!(
+                    "the query would read {read} per-{word} rollups, but the limit is \
                  {MAX_ROLLUPS}; use a step of {} or a shorter range",
-                coarser(*level)
-            )));
+                    coarser(*level)
+                ),
+            ));
         }
         // An interval that straddles the retention limit is returned with its remaining data.
         let oldest = retention.oldest(*level, now);
         if part.start + step <= oldest {
             let days = retention.days(*level);
             let unit = if days == 1 { "day" } else { "days" };
-            return Err(invalid_query(format!(
-                "step: per-{word} rollups are deleted after {days} {unit}, and `from` is older \
+            return Err(invalid_parameter(
+                "step",
+                format!(
+                    "per-{word} rollups are deleted after {days} {unit}, and `from` is older \
                  than that; use a step of {} or a later `from`",
-                coarser(*level)
-            )));
+                    coarser(*level)
+                ),
+            ));
         }
     }
     Ok(())

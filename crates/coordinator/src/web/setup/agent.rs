@@ -23,7 +23,13 @@ const INSTALL: &str = "Paste this on the agent's machine within an hour. It inst
     once, and is not shown again. Open UDP port 7444 between your agents for peer measurements, or remove --peer-port 7444.";
 
 pub(super) async fn add(Extension(visit): Extension<Visit>) -> Page {
-    let mut form = Form::new(&visit, Scope::Admin, "/ui/agents/new", "Add an agent", MESH)?;
+    let mut form = Form::new(
+        &visit,
+        Scope::Agents,
+        "/ui/agents/new",
+        "Add an agent",
+        MESH,
+    )?;
     form.content.intro = "Agents that differ in both region and provider count as independent.";
     form.row([
         field(
@@ -125,7 +131,7 @@ pub(super) async fn revoke(Extension(visit): Extension<Visit>, Path(name): Path<
     let path = format!("/agents/{}", encode(&name));
     let mut form = Form::new(
         &visit,
-        Scope::Admin,
+        Scope::Agents,
         &format!("/ui{path}/revoke"),
         &format!("Revoke the agent {name}?"),
         MESH,
@@ -173,8 +179,8 @@ async fn page(visit: &Visit, name: &str, command: Option<String>) -> Page {
         ),
         None => (false, "Waiting for the agent to connect.".to_owned()),
     };
-    let can_install =
-        visit.has_scope(Scope::Admin) && visit.api.find::<Installer>("/installer").await?.is_some();
+    let can_install = visit.has_scope(Scope::Agents)
+        && visit.api.find::<Installer>("/installer").await?.is_some();
     let form = FormContent {
         title: "Start the agent".to_owned(),
         intro: if can_install { INSTALL } else { RUN },

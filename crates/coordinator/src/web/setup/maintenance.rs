@@ -211,11 +211,11 @@ pub(super) async fn cancel(Extension(visit): Extension<Visit>, Path(id): Path<St
         LIST,
     )?;
     if visit.is_submission() {
-        visit
-            .api
-            .send(Request::delete(format!("/api/v1{path}")), None)
-            .await?;
-        return done(LIST.0, "cancelled");
+        let request = Request::delete(format!("/api/v1{path}"));
+        return match visit.api.send(request, None).await {
+            Ok(_) => done(LIST.0, "cancelled"),
+            Err(failure) => form.show(Some(failure)).await,
+        };
     }
     let period = find(&visit, &id).await?;
     if period.repeat.is_some() {
