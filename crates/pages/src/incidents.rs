@@ -148,9 +148,22 @@ impl IncidentPage<'_> {
     }
 }
 
+fn is_approved(incident: &Incident, facts: &FactsByMonitor) -> bool {
+    let has_approval = |member: &IncidentMember| {
+        facts
+            .get(&member.monitor)
+            .is_some_and(|own| own.approved.is_some())
+    };
+    incident.is_resolved()
+        && !incident.members.is_empty()
+        && incident.members.iter().all(has_approval)
+}
+
 /// Returns the state of the incident. Unlike a list, its page has the facts about how it ended.
 fn state(incident: &Incident, facts: &FactsByMonitor) -> State {
-    if has_ended_without_recovery(incident, facts) {
+    if is_approved(incident, facts) {
+        Tone::Paused.named("Approved")
+    } else if has_ended_without_recovery(incident, facts) {
         Tone::Paused.named("Closed")
     } else {
         incident.shown()

@@ -59,4 +59,4 @@ pub use overview::view::OverviewPage;
 pub use probe::{AddMonitorPage, MonitorForm, ProbePage};
 pub use reports::{PastStatusPage, ReportPage};
 pub use slos::{SloPage, SlosPage};
-pub use tool_lists::ToolLists;
+pub use tool_lists::{Approval, ToolLists};

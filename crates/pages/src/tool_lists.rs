@@ -1,49 +1,89 @@
-//! The content of tool lists, from which a page shows how a text has changed.
+//! The content of tool lists, from which a page shows what a change has added or reworded.
 
+mod added_tool;
 mod text_diff;
 
 use std::collections::BTreeMap;
 
-use api_types::contract::{Contract, LockFile};
-use model::contract::{Change, ChangeClass};
+use api_types::contract::{Contract, LockFile, Pin};
+use model::ToolFinding;
+use model::contract::{Change, ChangeClass, Drift};
 use serde_json::Value;
 
+use added_tool::AddedTool;
 use text_diff::TextDiff;
 
-/// A monitor's tool lists, by fingerprint.
+/// A monitor's tool lists.
 #[derive(Debug, Clone, Default)]
-pub struct ToolLists(BTreeMap<String, LockFile>);
+pub struct ToolLists {
+    /// By fingerprint.
+    lists: BTreeMap<String, LockFile>,
+    /// The tools that the list before the change lacks, by the new list's fingerprint and their name.
+    added: BTreeMap<(String, String), Vec<ToolFinding>>,
+    /// The approval that has closed an incident.
+    pub approval: Option<Approval>,
+}
+
+/// An approved change of a tool list.
+#[derive(Debug, Clone)]
+pub struct Approval {
+    /// The approved list, with the approver and the comment.
+    pub pin: Pin,
+    /// The fingerprint of the list before it, and the changes. `None` if either list is no longer stored.
+    pub changes: Option<(String, Drift)>,
+}
+
+/// What the table of changes shows instead of a change's description.
+pub(crate) enum Shown<'a> {
+    Diff(TextDiff),
+    OnlyWhiteSpace,
+    Added(AddedTool<'a>),
+}
 
 impl ToolLists {
     #[cfg(test)]
-    pub(crate) const EMPTY: &Self = &Self(BTreeMap::new());
+    pub(crate) const EMPTY: &Self = &Self {
+        lists: BTreeMap::new(),
+        added: BTreeMap::new(),
+        approval: None,
+    };
 
     /// Adds a list.
     pub fn insert(&mut self, fingerprint: String, list: LockFile) {
-        self.0.insert(fingerprint, list);
+        self.lists.insert(fingerprint, list);
+    }
+
+    /// Records that a list has a new tool, with the rules that the tool breaks.
+    pub fn add_tool(&mut self, fingerprint: &str, name: &str, findings: Vec<ToolFinding>) {
+        self.added
+            .insert((fingerprint.to_owned(), name.to_owned()), findings);
     }
 
     /// Returns the list that a contract pins.
     #[must_use]
     pub fn pinned(&self, contract: &Contract) -> Option<&LockFile> {
-        self.0.get(&contract.pin.as_ref()?.fingerprint)
+        self.lists.get(&contract.pin.as_ref()?.fingerprint)
     }
 
-    /// Compares the text at the place of a change in the list with this fingerprint. Returns `None`
-    /// if the change is not about text that a model reads.
-    pub(crate) fn text_diff(
-        &self,
-        contract: &Contract,
-        fingerprint: Option<&str>,
-        change: &Change,
-    ) -> Option<TextDiff> {
-        if change.class != ChangeClass::SecurityRelevant {
-            return None;
+    /// Returns the content of a change between the lists with these fingerprints, if a model reads it.
+    pub(crate) fn content(&self, old: &str, new: &str, change: &Change) -> Option<Shown<'_>> {
+        let list = self.lists.get(new)?;
+        if change.class == ChangeClass::Additive && change.pointer.is_empty() {
+            let name = change.tool.as_ref()?;
+            let findings = self.added.get(&(new.to_owned(), name.clone()))?;
+            let tool = list.tools.iter().find(|tool| tool["name"] == **name)?;
+            return Some(Shown::Added(AddedTool { tool, findings }));
         }
 
-        let old = text_at(self.pinned(contract)?, change)?;
-        let new = text_at(self.0.get(fingerprint?)?, change)?;
-        TextDiff::new(old, new)
+        let (old, new) = (
+            text_at(self.lists.get(old)?, change)?,
+            text_at(list, change)?,
+        );
+        match TextDiff::new(old, new) {
+            None if old != new => Some(Shown::OnlyWhiteSpace),
+            Some(diff) if change.class == ChangeClass::SecurityRelevant => Some(Shown::Diff(diff)),
+            Some(_) | None => None,
+        }
     }
 }
 

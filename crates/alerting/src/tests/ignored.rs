@@ -361,6 +361,6 @@ fn an_approval_closes_a_tool_change_and_a_rollback_recovers() {
         let has = |text: &str| incident.timeline.iter().any(|entry| entry.text == text);
         assert_eq!(has("Approved by ana"), is_approved);
         assert_eq!(has("The problem has ended"), !is_approved);
-        assert_eq!(is_closed_without_recovery(&incident), is_approved);
+        assert!(!is_closed_without_recovery(&incident) && !incident.summary.contains("edited"));
     }
 }

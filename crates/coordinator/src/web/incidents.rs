@@ -15,7 +15,7 @@ use axum::extract::Path;
 use model::credential::CredentialState;
 use model::monitor::Grant;
 use notify::next_step;
-use pages::{IncidentFilters, IncidentPage, IncidentsPage, Surroundings};
+use pages::{IncidentFilters, IncidentPage, IncidentsPage, Surroundings, ToolLists};
 use serde_json::{Value, json};
 
 use super::client::{decode, encode, with_query};
@@ -92,17 +92,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         let monitor = format!("/monitors/{}", encode(&evidence.monitor));
         status = api.find(&format!("{monitor}/status")).await?;
     }
-    let mut contract: Option<Contract> = None;
-    let members = incident
-        .members
-        .iter()
-        .filter(|it| it.state != MemberState::Recovered);
-    if incident.kind == IncidentKind::Contract
-        && let Some(member) = members.max_by_key(|it| (it.until.is_none(), it.since))
-    {
-        let path = format!("/monitors/{}/contract", encode(&member.monitor));
-        contract = api.find(&path).await?;
-    }
+    let (contract, tool_lists) = tools(&visit, &incident, &detail.facts).await?;
     let deliveries = deliveries(&visit, incident.id).await?;
     let ignorable = visit
         .state()
@@ -121,7 +111,7 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
         trace: detail.trace.as_ref(),
         deploy: None,
         contract: contract.as_ref(),
-        tool_lists: &tool_lists::load(&visit, contract.as_ref()).await,
+        tool_lists: &tool_lists,
         failures: &detail.failures,
         facts: &detail.facts,
         ignorable: &ignorable,
@@ -140,6 +130,42 @@ pub(super) async fn page(visit: Visit, id: &str) -> Page {
             .map(|(history, regions)| Surroundings { history, regions }),
         next_step: &next_step(&incident, &detail.failures, &detail.facts),
     })
+}
+
+/// Returns the contract and the tool lists of an incident about tools that still differ, or else the
+/// lists of the approval that has closed it.
+async fn tools(
+    visit: &Visit,
+    incident: &Incident,
+    facts: &FactsByMonitor,
+) -> Result<(Option<Contract>, ToolLists), Failure> {
+    if incident.kind != IncidentKind::Contract {
+        return Ok(Default::default());
+    }
+    let contract_of = async |monitor: &str| {
+        let path = format!("/monitors/{}/contract", encode(monitor));
+        visit.api.find::<Contract>(&path).await
+    };
+
+    let differing = incident
+        .members
+        .iter()
+        .filter(|it| it.state != MemberState::Recovered);
+    if let Some(member) = differing.max_by_key(|it| (it.until.is_none(), it.since)) {
+        let contract = contract_of(&member.monitor).await?;
+        let lists = tool_lists::load(visit, contract.as_ref()).await;
+        return Ok((contract, lists));
+    }
+
+    let mut approvals = facts
+        .iter()
+        .filter_map(|(name, own)| Some((name, own.approved.as_ref()?.at)));
+    if let Some((monitor, at)) = approvals.next()
+        && let Some(contract) = contract_of(monitor).await?
+    {
+        return Ok((None, tool_lists::load_approval(visit, &contract, at).await));
+    }
+    Ok(Default::default())
 }
 
 /// Returns the deliveries of an incident that the key may read. As in the API, only administrators

@@ -168,7 +168,9 @@ impl Engine {
             let facts = member.problems.worst.facts_mut();
             facts.ended_by_edit = true;
             record(facts);
-            member.problems.worst.details.summary += EDIT_NOTE;
+            if facts.approved.is_none() {
+                member.problems.worst.details.summary += EDIT_NOTE;
+            }
             // Messages would present a verdict as a further problem that remains.
             member.verdict = None;
         });

@@ -106,7 +106,7 @@ impl TextDiff {
 }
 
 /// Joins words, and states how much of them is left out.
-fn shown(words: &[&str]) -> String {
+pub(super) fn shown(words: &[&str]) -> String {
     let text = words.join(" ");
     match text.chars().count().saturating_sub(MAX_RUN) {
         0 => text.cut(MAX_RUN),

@@ -97,6 +97,9 @@ pub(super) fn incident(detail: &IncidentDetail, now: Time) -> String {
     let incident = &detail.incident;
     let length = duration(incident, now);
     let state = match (&incident.acknowledged_by, incident.is_resolved()) {
+        (_, true) if detail.facts.values().any(|own| own.approved.is_some()) => {
+            format!("approved after {length}")
+        }
         _ if has_ended_without_recovery(incident, &detail.facts) => {
             format!("closed after {length} without a recovery")
         }
