@@ -22,6 +22,7 @@ mod server_login;
 mod sessions;
 mod setup;
 mod slowness;
+mod snoozes;
 mod stand_ins;
 mod surprises;
 mod tool_latency;

@@ -272,6 +272,21 @@ impl Incidents {
         .await
     }
 
+    /// Returns the snoozes that are in effect.
+    pub(crate) async fn snoozes(&self) -> Result<Vec<pages::Snooze>, StoreError> {
+        self.read(|engine| {
+            let snoozes = engine
+                .snoozed()
+                .map(|(incident, until, monitors)| pages::Snooze {
+                    incident,
+                    until: api_types::Time::from_unix_ms(until),
+                    monitors,
+                });
+            snoozes.collect()
+        })
+        .await
+    }
+
     /// Copies the current state of an incident's deploy, which controllers keep updating.
     async fn add_gitops_state(&self, incident: &mut Incident) -> Result<(), StoreError> {
         if let Some(named) = &mut incident.deploy

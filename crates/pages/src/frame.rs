@@ -26,6 +26,19 @@ pub struct Frame<'a> {
     pub draft: &'a [(String, String)],
     /// What is wrong with those fields.
     pub errors: &'a [FieldError],
+    /// The snoozes that are in effect, on a page that shows incidents or monitors.
+    pub snoozes: &'a [Snooze],
+}
+
+/// An incident that a user has resolved while its problem continues.
+#[derive(Debug, Clone)]
+pub struct Snooze {
+    /// The incident's ID.
+    pub incident: u64,
+    /// When the incident reopens.
+    pub until: Time,
+    /// The monitors whose problem continues.
+    pub monitors: Vec<String>,
 }
 
 /// The actions that a session may perform.
@@ -64,6 +77,21 @@ impl Frame<'_> {
     /// Returns the rejected value of a field for a time.
     pub(crate) fn typed_time(&self, field: &str) -> Option<Time> {
         crate::Period::time(field, self.typed(field)).ok()
+    }
+
+    /// Returns when a snoozed incident reopens.
+    pub(crate) fn snoozed_until(&self, incident: &u64) -> Option<Time> {
+        let snooze = self
+            .snoozes
+            .iter()
+            .find(|snooze| snooze.incident == *incident);
+        snooze.map(|snooze| snooze.until)
+    }
+
+    /// Returns the snoozes of a monitor's problems.
+    pub(crate) fn snoozes_of(&self, monitor: &str) -> Vec<&Snooze> {
+        let has_monitor = |snooze: &&Snooze| snooze.monitors.iter().any(|name| name == monitor);
+        self.snoozes.iter().filter(has_monitor).collect()
     }
 
     /// Returns what is wrong with a field.

@@ -244,13 +244,6 @@ impl IncidentPage<'_> {
                 || states.any(|it| *it == MemberState::Failing || *it == MemberState::Muted))
     }
 
-    /// Returns the sentence about when a snoozed incident reopens.
-    fn snooze(&self) -> Option<&str> {
-        let mut entries = self.incident.timeline.iter();
-        let entry = entries.rfind(|entry| entry.event == TimelineEvent::Resolved)?;
-        (self.incident.is_resolved() && self.is_ongoing()).then_some(&entry.text)
-    }
-
     fn votes<'a>(&'a self, failures: &'a [IncidentFailure]) -> Option<Votes<'a>> {
         Some(Votes(
             &self.incident.evidence.as_ref()?.witnesses,

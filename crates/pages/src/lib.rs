@@ -42,7 +42,7 @@ pub use assets::{ASSETS, Asset};
 pub use charts::{Histogram, Percentile, RegionHistory, RoundTripHistory, RoundTripPoint};
 pub use deploys::{DeployPage, DeploysPage};
 pub use form::{Field, FormContent, FormPage, Input, Item, Section};
-pub use frame::{Frame, Notice, Scopes};
+pub use frame::{Frame, Notice, Scopes, Snooze};
 pub use gate::GatePage;
 pub use incidents::{IncidentFilters, IncidentPage, IncidentsPage, Surroundings};
 pub use login::{AlreadyDonePage, ErrorPage, InvitationPage, LoginPage};

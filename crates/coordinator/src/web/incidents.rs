@@ -25,6 +25,7 @@ use super::{charts, tool_lists};
 use crate::access::keys::Scope;
 
 pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
+    let visit = visit.with_snoozes().await?;
     let (state, monitor) = (visit.query.get("state"), visit.query.get("monitor").trim());
     let states = if state == "open" {
         "open,acknowledged"
@@ -83,6 +84,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(id): Path<Stri
 }
 
 pub(super) async fn page(visit: Visit, id: &str) -> Page {
+    let visit = visit.with_snoozes().await?;
     let api = &visit.api;
     let detail: IncidentDetail = api.get(&format!("/incidents/{}", encode(id))).await?;
     let mut incident = detail.incident;

@@ -50,6 +50,10 @@ pub(super) async fn show(Extension(visit): Extension<Visit>, Path(name): Path<St
 }
 
 async fn page(visit: Visit, name: &str) -> Page {
+    render(visit.with_snoozes().await?, name).await
+}
+
+async fn render(visit: Visit, name: &str) -> Page {
     let (api, path) = (&visit.api, format!("/monitors/{}", encode(name)));
     let monitor: Monitor = api.get(&path).await?;
     let status: Status = api.get(&format!("{path}/status")).await?;

@@ -13,6 +13,7 @@ use pages::overview::{Entry, Query, Selection};
 use pages::{OverviewPage, OverviewRow, Sort};
 
 use super::cache::Cache;
+use super::failure::Failure;
 use super::visit::{Page, Visit, offset};
 use crate::access::keys::Scope;
 use crate::status::summaries::{Class, Labels, Row, Summaries};
@@ -83,6 +84,7 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         .incidents
         .closings(&incidents.incidents)
         .await?;
+    let visit = with_snoozes(visit, &rows).await?;
     let url = visit.url("/ui", &PARAMETERS);
     let frame = visit.frame(&url).await?;
     let done = super::setup::checklist(&visit).await?;
@@ -99,6 +101,15 @@ pub(super) async fn show(Extension(visit): Extension<Visit>) -> Page {
         done,
         uncovered: uncovered.as_deref(),
     })
+}
+
+/// Reads the snoozes unless every row is healthy, because that can wait for a scan of the incidents.
+async fn with_snoozes(visit: Visit, rows: &[OverviewRow]) -> Result<Visit, Failure> {
+    let mut statuses = rows.iter().map(|row| &row.status);
+    if statuses.all(|status| status.verdict == Verdict::Up && status.contract_drift.is_none()) {
+        return Ok(visit);
+    }
+    visit.with_snoozes().await
 }
 
 fn silent_agents(state: &crate::state::AppState) -> Option<SilentAgents> {

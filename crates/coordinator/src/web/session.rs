@@ -151,6 +151,7 @@ pub(super) async fn require(
         outcome: None,
         errors: Vec::new(),
         rejected_query: None,
+        snoozes: Vec::new(),
     };
     head.extensions.insert(visit);
     let request = Request::from_parts(head, Body::empty());

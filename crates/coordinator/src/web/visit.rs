@@ -7,7 +7,7 @@ use api_types::incidents::{Incident, IncidentList};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use http::StatusCode;
 use notify::display_title;
-use pages::{Frame, Notice, Period, Scopes, Template};
+use pages::{Frame, Notice, Period, Scopes, Snooze, Template};
 
 use super::Web;
 use super::client::{Client, with_query};
@@ -102,6 +102,8 @@ pub(super) struct Visit {
     pub(super) errors: Vec<FieldError>,
     /// A query that was rejected. The page then has its default selection, and shows this as typed.
     pub(super) rejected_query: Option<Fields>,
+    /// Empty until [`Self::with_snoozes`] is called.
+    pub(super) snoozes: Vec<Snooze>,
 }
 
 impl Visit {
@@ -127,6 +129,12 @@ impl Visit {
         for incident in incidents {
             incident.title = display_title(incident, |it| self.display_name(it));
         }
+    }
+
+    /// Makes the page mark the incidents and monitors that are snoozed.
+    pub(super) async fn with_snoozes(mut self) -> Result<Self, Failure> {
+        self.snoozes = self.state().features.incidents.snoozes().await?;
+        Ok(self)
     }
 
     /// Makes the page show why its form was rejected, and the text that was typed.
@@ -196,6 +204,7 @@ impl Visit {
             notice,
             draft: &self.rejected_query.as_ref().unwrap_or(&self.form).0,
             errors: &self.errors,
+            snoozes: &self.snoozes,
         })
     }
 

@@ -39,6 +39,17 @@ impl Engine {
         open.filter_map(probed_monitor).collect()
     }
 
+    /// Returns each snoozed incident, the end of its snooze, and the members whose problem continues.
+    pub fn snoozed(&self) -> impl Iterator<Item = (u64, Ms, Vec<String>)> {
+        self.records().filter_map(|record| {
+            let until = record.header.snoozed_until?;
+            let members = record.members.iter();
+            let continuing = members.filter(|(_, member)| member.until.is_none());
+            let names = continuing.map(|(name, _)| name.clone());
+            Some((record.header.id, until, names.collect()))
+        })
+    }
+
     /// Returns the monitors whose problem is snoozed until after `after`, and at most until `until`.
     #[must_use]
     pub fn snoozes_ending(&self, after: Ms, until: Ms) -> BTreeSet<String> {

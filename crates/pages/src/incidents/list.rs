@@ -91,12 +91,14 @@ impl IncidentsPage<'_> {
         )
     }
 
-    /// Returns the unresolved incidents, most severe first, and the resolved ones, with headings.
+    /// Returns the unresolved incidents, most severe first, the snoozed and the resolved ones, with headings.
     fn groups(&self) -> impl Iterator<Item = (&'static str, Vec<&Incident>)> {
         let (resolved, mut open): (Vec<_>, Vec<_>) =
             self.incidents.iter().partition(|i| i.is_resolved());
         open.sort_by_key(|incident| incident.tone());
-        [("Open", open), ("Resolved", resolved)]
+        let is_snoozed = |incident: &&Incident| self.frame.snoozed_until(&incident.id).is_some();
+        let (snoozed, resolved) = resolved.into_iter().partition(is_snoozed);
+        [("Open", open), ("Snoozed", snoozed), ("Resolved", resolved)]
             .into_iter()
             .filter(|(_, group)| !group.is_empty())
     }
