@@ -166,7 +166,7 @@
 
   // Refreshing
 
-  const live = { timer: 0, isLoading: false, isPaused: false, isEnded: false, isStale: false };
+  const live = { timer: 0, isLoading: false, isPaused: false, isEnded: false, isGone: false, isStale: false };
 
   /** Changes an element's text only if it differs, so that screen readers do not repeat it. */
   function setText(id, text) {
@@ -176,6 +176,7 @@
   function showLiveState() {
     let [state, word] = ["live", "Live"];
     if (live.isEnded) [state, word] = ["ended", "Logged out"];
+    else if (live.isGone) [state, word] = ["gone", "Deleted"];
     else if (live.isPaused) [state, word] = ["paused", "Paused"];
     else if (live.isStale) [state, word] = ["stale", "Stale"];
     document.body.dataset.live = state;
@@ -183,6 +184,7 @@
     setText("live-toggle", live.isPaused ? "Resume updates" : "Pause updates");
     byId("live-toggle").hidden = live.isEnded;
     byId("stale").hidden = state !== "stale";
+    byId("gone").hidden = state !== "gone";
     byId("ended").hidden = state !== "ended";
     setText("stale-time", byId("as-of").textContent);
   }
@@ -205,6 +207,8 @@
       return;
     }
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    // A proxy's own 404 lacks the element.
+    live.isGone = response.status === 404 && page.querySelector("main.alone") !== null;
     if (!response.ok || !page.getElementById("app")) throw new Error(`HTTP ${response.status}`);
     // The filters may have changed during the request.
     if (url !== document.body.dataset.refresh || (live.isPaused && !isRequested)) return;

@@ -18,6 +18,8 @@ pub struct KeysPage<'a> {
     pub keys: &'a [Key],
     /// The ID of the key that only its file can change.
     pub file_id: &'a str,
+    /// The end of the name of a key whose invitation has not been accepted.
+    pub invited: &'a str,
 }
 
 /// `GET /ui/audit?actor=&action=&target=&more=`.

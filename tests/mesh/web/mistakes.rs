@@ -5,14 +5,12 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use support::mesh::{Agent, Coordinator};
 
-use super::{Browser, add_monitor, api, create_key};
+use super::{Browser, add_monitor, api, create_key, read};
 
 #[tokio::test]
 async fn a_mistake_keeps_the_form_with_its_values_and_marks_the_field() {
     let coordinator = Coordinator::start().await;
     add_monitor(&coordinator, "docs").await;
-    let spec = json!({ "url": "http://127.0.0.1:9/shop", "display_name": "Web Shop" });
-    api(&coordinator, "PUT", "monitors/shop", spec).await;
     let browser = Browser::log_in(&coordinator, &coordinator.key).await;
 
     for (path, query, field, error) in [
@@ -81,6 +79,15 @@ async fn a_mistake_keeps_the_form_with_its_values_and_marks_the_field() {
             .unwrap();
         assert!(beside.contains(error), "{query}: {beside}");
     }
+}
+
+#[tokio::test]
+async fn the_report_accepts_the_display_names_that_it_shows() {
+    let coordinator = Coordinator::start().await;
+    add_monitor(&coordinator, "docs").await;
+    let spec = json!({ "url": "http://127.0.0.1:9/shop", "display_name": "Web Shop" });
+    api(&coordinator, "PUT", "monitors/shop", spec).await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
 
     let report = browser.until("/ui/report", "<h2>Web Shop</h2>").await;
     assert!(report.contains("<h2>docs</h2>"));
@@ -157,4 +164,56 @@ async fn no_link_leads_a_key_to_what_it_may_not_do() {
             "{request}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_replaced_token_loses_its_scheme_and_the_former_expiry() {
+    let coordinator = Coordinator::start().await;
+    let url = "https://127.0.0.1:9/mcp";
+    let mut spec = json!({ "url": url, "headers": { "Authorization": "Bearer old-5b1e77" },
+        "credential_expires_at": "2020-01-01T00:00:00Z" });
+    api(&coordinator, "PUT", "monitors/docs", spec.clone()).await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+
+    for token in ["", "bearer new-9c2f40"] {
+        let generation = read(&coordinator, "monitors/docs").await["generation"].to_string();
+        let form = [
+            ("generation", &*generation),
+            ("url", url),
+            ("credential", "bearer"),
+            ("token", token),
+            ("action", "save"),
+        ];
+        browser.submit("/ui/monitors/docs/edit", &form).await;
+
+        if !token.is_empty() {
+            spec = json!({ "url": url, "headers": { "Authorization": "Bearer new-9c2f40" } });
+        }
+        let same = api(
+            &coordinator,
+            "PUT",
+            "monitors/docs?dry_run=true",
+            spec.clone(),
+        )
+        .await;
+        assert_eq!(same["dry_run"], "unchanged", "{token}: {same}");
+    }
+}
+
+#[tokio::test]
+async fn a_reader_needs_no_scope_and_a_pending_invitation_cannot_be_rotated() {
+    let coordinator = Coordinator::start().await;
+    let browser = Browser::log_in(&coordinator, &coordinator.key).await;
+    let invited = browser
+        .post("/ui/keys/invite", &[("name", "dana"), ("action", "save")])
+        .await;
+    assert_eq!(invited.status, 200, "{}", invited.body);
+
+    let page = browser.page("/ui/keys").await;
+    let (_, row) = page.split_once("dana (invited)").unwrap();
+    let row = row.split("</tr>").next().unwrap();
+    assert!(
+        row.contains(">read<") && row.contains("/delete") && !row.contains("/rotate"),
+        "{row}"
+    );
 }

@@ -189,16 +189,18 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(),
     {
         spec.headers.remove(&old);
     }
-    let or_stored = |typed: Option<String>| typed.map_or_else(Secret::hidden, Secret::new);
     let is_same_kind = was == kind;
+    let mut is_replaced = !is_same_kind;
+    let mut or_stored = |typed: Option<String>| {
+        is_replaced |= typed.is_some();
+        typed.map_or_else(Secret::hidden, Secret::new)
+    };
     let oauth = spec.authorization.take_if(|_| is_same_kind);
     spec.authorization = None;
     match kind {
         "" => {}
         "bearer" => {
-            let token = form
-                .secret("token")?
-                .map(|it| format!("Bearer {}", it.trim_start_matches("Bearer ")));
+            let token = form.secret("token")?.map(|typed| bearer_header(&typed));
             spec.headers.insert(chosen, or_stored(token));
         }
         "header" if model::header::is_name(form.get("header")) => {
@@ -223,5 +225,20 @@ pub(super) fn apply(form: &Form<'_>, spec: &mut MonitorDefinition) -> Result<(),
         "other" if is_same_kind => spec.authorization = oauth,
         _ => return Err(Failure::field("/credential", "Choose one of the options.")),
     }
+    if is_replaced {
+        // That date belongs to the former credential, and the form does not show it.
+        spec.credential_expires_at = None;
+    }
     Ok(())
+}
+
+/// Accepts a token that was pasted with its scheme, whose case does not matter (RFC 9110 §11.1).
+fn bearer_header(typed: &str) -> String {
+    let with_scheme = typed
+        .split_once(' ')
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    format!(
+        "Bearer {}",
+        with_scheme.map_or(typed, |(_, token)| token.trim_start())
+    )
 }

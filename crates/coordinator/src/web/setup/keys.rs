@@ -40,6 +40,7 @@ pub(super) async fn list(Extension(visit): Extension<Visit>) -> Page {
         frame: visit.frame("").await?,
         keys: &keys,
         file_id: FILE_ID,
+        invited: INVITED,
     })
 }
 
@@ -141,7 +142,11 @@ async fn key_request(form: &Form<'_>) -> Result<Value, Failure> {
             "A key has this name. Choose another one, or rotate or delete that key.",
         ));
     }
-    let mut request = json!({ "name": form.get("name"), "scopes": form.values.all("scopes") });
+    let mut scopes = form.values.all("scopes");
+    if scopes.is_empty() {
+        scopes.push(Scope::Read.as_str().to_owned());
+    }
+    let mut request = json!({ "name": form.get("name"), "scopes": scopes });
     if !form.get("monitors").is_empty() {
         request["monitors"] = form.list("monitors").into();
     }
