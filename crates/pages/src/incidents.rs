@@ -159,17 +159,6 @@ fn is_approved(incident: &Incident, facts: &FactsByMonitor) -> bool {
         && incident.members.iter().all(has_approval)
 }
 
-/// Returns the state of the incident. Unlike a list, its page has the facts about how it ended.
-fn state(incident: &Incident, facts: &FactsByMonitor) -> State {
-    if is_approved(incident, facts) {
-        Tone::Paused.named("Approved")
-    } else if has_ended_without_recovery(incident, facts) {
-        Tone::Paused.named("Closed")
-    } else {
-        incident.shown()
-    }
-}
-
 /// Returns the summary without its error, if the page already shows that as a failure.
 fn after_error(
     incident: &Incident,
@@ -229,6 +218,19 @@ fn repeats_failure(
 }
 
 impl IncidentPage<'_> {
+    /// Returns the state of the incident. Unlike a list, its page has the facts about how it ended.
+    fn state(&self) -> State {
+        if self.frame.snoozed_until(&self.incident.id).is_some() {
+            Tone::Warn.named("Snoozed")
+        } else if is_approved(self.incident, self.facts) {
+            Tone::Paused.named("Approved")
+        } else if has_ended_without_recovery(self.incident, self.facts) {
+            Tone::Paused.named("Closed")
+        } else {
+            self.incident.shown()
+        }
+    }
+
     fn duration(&self) -> String {
         let end = ended_at(self.incident).or_else(|| recovered_at(self.incident));
         self.incident.since.until(&end.unwrap_or(self.frame.now))
