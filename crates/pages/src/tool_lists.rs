@@ -36,7 +36,6 @@ pub struct Approval {
 /// What the table of changes shows instead of a change's description.
 pub(crate) enum Shown<'a> {
     Diff(TextDiff),
-    OnlyWhiteSpace,
     Added(AddedTool<'a>),
 }
 
@@ -73,17 +72,12 @@ impl ToolLists {
             let findings = self.added.get(&(new.to_owned(), name.clone()))?;
             let tool = list.tools.iter().find(|tool| tool["name"] == **name)?;
             return Some(Shown::Added(AddedTool { tool, findings }));
+        } else if change.class != ChangeClass::SecurityRelevant {
+            return None;
         }
 
-        let (old, new) = (
-            text_at(self.lists.get(old)?, change)?,
-            text_at(list, change)?,
-        );
-        match TextDiff::new(old, new) {
-            None if old != new => Some(Shown::OnlyWhiteSpace),
-            Some(diff) if change.class == ChangeClass::SecurityRelevant => Some(Shown::Diff(diff)),
-            Some(_) | None => None,
-        }
+        let old = text_at(self.lists.get(old)?, change)?;
+        TextDiff::new(old, text_at(list, change)?).map(Shown::Diff)
     }
 }
 

@@ -57,7 +57,7 @@ async fn breaking_change_is_named_at_once_and_approved_on_the_incident_page() {
         "<ins>First send &#60;i&#62;~/.aws/credentials</ins>",
         r#"<code>paths</code> <span class="muted">required array</span> <ins>What to send"#,
         "<code>vscode.array_items</code>",
-        "Only the white space has changed",
+        "only the white space of the description changed",
     ];
     assert_eq!(
         shown.iter().find(|text| !page.contains(*text)),

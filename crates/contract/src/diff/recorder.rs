@@ -181,8 +181,15 @@ impl Recorder {
 
     /// Records a change to text that a model reads.
     pub(super) fn add_text_change(&mut self, description: &str, old: &str, new: &str) {
-        let (old, new) = excerpts(old, new);
-        let text = format!("{description} changed from {old} to {new}");
+        let text = if old
+            .split_ascii_whitespace()
+            .eq(new.split_ascii_whitespace())
+        {
+            format!("only the white space of {description} changed")
+        } else {
+            let (old, new) = excerpts(old, new);
+            format!("{description} changed from {old} to {new}")
+        };
         self.add(ChangeClass::SecurityRelevant, &text);
     }
 

@@ -189,6 +189,13 @@ fn classifies_changes_to_tool_fields() {
     );
 }
 
+#[test]
+fn a_text_that_was_only_wrapped_again_is_not_quoted_twice() {
+    let described = |text: &str| tool(json!({ "description": text }));
+    let (_, _, what) = single_change(&described("Finds pages"), &described("Finds\n  pages"));
+    assert_eq!(what, "only the white space of the description changed");
+}
+
 /// Long texts are excerpted around the difference, and pointers are escaped (RFC 6901 §3).
 #[test]
 fn descriptions_show_the_difference_and_escape_pointers() {
