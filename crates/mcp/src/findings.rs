@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use model::report::{CheckReport, ServerInfo, StepReport};
 use model::{
-    CallLimit, CheckId, Client, Era, Failure, ListKind, Phase, Reason, Revision, Severity, Step,
-    Transport,
+    CallLimit, CheckId, Client, Era, Failure, ListKind, Phase, Revision, Severity, Step, Transport,
 };
 
 use crate::call_result::CallResult;
