@@ -151,7 +151,8 @@ impl Check<'_> {
         let left = self.deadline.saturating_duration_since(now());
         if readings.quota.being_used_up().is_some() {
             return Attempt::Limited;
-        } else if left < self.timeout() {
+        } else if client == Client::Python && left < self.timeout() {
+            // A timeout would show nothing.
             return Attempt::Unknown;
         }
 

@@ -91,7 +91,8 @@ impl Front {
 
     fn probe(&self, case: &str) -> Probe {
         let probe = Probe::of(&self.url(case)).calling("echo", &json!({ "text": "x" }));
-        let mut probe = probe.with_step_timeout(Duration::from_secs(6));
+        let mut probe = probe.with_step_timeout(Duration::from_secs(20));
+        probe.plan.total_timeout = Duration::from_secs(90);
         probe.ca_file.push(self.folder.path().join("ca.pem"));
         probe
     }
@@ -135,12 +136,23 @@ async fn a_fault_of_one_client_degrades_and_names_it() {
     let with_dialect = async |dialect| {
         let front = Front::start(&real, dialect).await;
         let (dialer, expected) = (front.probe("br").dialer(), front.expected());
-        let probes = expected
-            .keys()
-            .map(|it| front.probe(it).run_with_dialer(&dialer));
-        for ((case, works), (report, _)) in expected.iter().zip(join_all(probes).await) {
-            assert_agrees(&format!("{dialect:?}, {case}"), &report, *works);
-        }
+        // The cases that may wait for a timeout run together, and the others must not starve them.
+        let may_wait = |case: &str| {
+            let may_stall = case.starts_with("buffering") || case.starts_with("corrupt");
+            case.ends_with("hangs") || dialect == Dialect::HttpSse && may_stall
+        };
+        let (slow, quick): (Vec<_>, Vec<_>) =
+            expected.into_iter().partition(|(case, _)| may_wait(case));
+        let judge = async |(case, works): (&str, [bool; 2])| {
+            let (report, _) = front.probe(case).run_with_dialer(&dialer).await;
+            assert_agrees(&format!("{dialect:?}, {case}"), &report, works);
+        };
+        let one_by_one = async {
+            for case in quick {
+                judge(case).await;
+            }
+        };
+        tokio::join!(join_all(slow.into_iter().map(&judge)), one_by_one);
     };
     join_all([Dialect::Legacy, Dialect::Modern, Dialect::HttpSse].map(with_dialect)).await;
 }
