@@ -183,10 +183,12 @@ async fn probe_exposes_blackbox_and_mcp_metrics() {
     assert!((2.9..3.1).contains(&days), "{days} days");
     assert!(!response.body.contains("probe_success 7") && !response.body.contains("[31m"));
     assert_phases_add_up(&response, &server);
-    assert_eq!(server.log().sessions_opened(), 1);
-    assert_eq!(server.log().sessions_closed(), 1);
+    // Only the first scrape also opens a session over HTTP/1.1.
+    assert_eq!(server.log().sessions_opened(), 2);
+    assert_eq!(server.log().sessions_closed(), 2);
 
     let openmetrics = get(to, &probe_path(&server.url()), &[ACCEPT_OPENMETRICS]).await;
+    assert_eq!(server.log().sessions_opened(), 3);
     let content_type = openmetrics.header("content-type").unwrap();
     assert!(content_type.starts_with("application/openmetrics-text"));
     assert!(

@@ -69,8 +69,8 @@ async fn probe_uses_and_reports_the_proxy() {
     for phase in [Phase::Dns, Phase::Connect, Phase::Tls, Phase::Wait] {
         assert!(phases.contains_key(&phase), "{phase}: {phases:?}");
     }
-    // HTTP/2 needs only one connection, and the proxy resolves the name.
-    assert_eq!(proxy.log(), [format!("CONNECT {target} HTTP/1.1")]);
+    // HTTP/2 needs only one connection, and the check over HTTP/1.1 another. The proxy resolves the name.
+    assert_eq!(proxy.log(), vec![format!("CONNECT {target} HTTP/1.1"); 2]);
 }
 
 /// Plain HTTP is tunnelled too, so that the proxy does not interpret or cache it.
